@@ -19,14 +19,17 @@ export interface StorageLimits {
   readonly commitKeys: number;
   /** The size of the chunks of memory that hold encoded entries. */
   readonly arenaBytes: number;
-  /** The maximum number of table entries in each half of the cache. */
+  /** The maximum number of table entries in each half of the cache, and their size. */
   readonly cachedKeysMax: number;
+  readonly cachedBytesMax: number;
   /** The number of keys whose first lookup the cache remembers, a power of two. */
   readonly rememberedKeys: number;
-  /** An entry with this many writes is long: decoding it again for each write would be too slow. */
+  /** An entry with this many writes is long: a checkpoint moves most of them into pages. */
   readonly longWritesMin: number;
-  /** The maximum number of cached long entries. */
-  readonly longKeysMax: number;
+  /** The maximum number of writes in a page. */
+  readonly pageWritesMax: number;
+  /** The memory of each of the three caches of long histories: their entries, their pages, and whole histories. */
+  readonly longBytesMax: number;
   /** The initial number of slots of a `KeyTable`; a power of two. */
   readonly slotsMin: number;
   /** The number of removed keys that `SortedKeys` may retain, in addition to two per live key. */
@@ -44,9 +47,11 @@ export const STORAGE_LIMITS: StorageLimits = {
   commitKeys: 8_192,
   arenaBytes: 64 * 1024,
   cachedKeysMax: 16_384,
+  cachedBytesMax: 4 * 1024 * 1024,
   rememberedKeys: 32_768,
   longWritesMin: 16,
-  longKeysMax: 64,
+  pageWritesMax: 32,
+  longBytesMax: 32 * 1024 * 1024,
   slotsMin: SLOTS_MIN,
   removedKeysMax: 1_024,
   chunkLengthMax: CHUNK_LENGTH_MAX,

@@ -4,9 +4,10 @@ import type { StorageLimits } from '../../disk/limits.js';
 import { isEmpty } from '../core/keys/key-history.js';
 import { type CheckpointMeta, encodeMeta, type StoredPart } from './checkpoint-meta.js';
 import { EntryArena } from './entry-arena.js';
-import type { Layer } from './layers.js';
+import type { Layer } from './layer.js';
+import { PagedEntry } from './paged-entry.js';
 import { noEntry, type OriginDictionary, type RecordFormat } from './record-format.js';
-import type { PutEntry, RunChanges, Table, TableChanges } from './table.js';
+import type { PageChange, PutEntry, RunChanges, Table, TableChanges } from './table.js';
 
 /**
  * The minimum number of parts. LMDB copies the pages that a part changes, and can reuse those replaced two parts
@@ -71,13 +72,31 @@ export class Checkpoint<Op> {
     const parts =
       upTo === undefined ? this.#parts : [...this.#parts.filter((part) => part.upTo > upTo), { segment, upTo }];
     const meta = isLast ? { ...this.#meta, from: segment, parts: [] } : { ...this.#meta, parts };
-    const changes: TableChanges = { entries: (put) => this.#putAll(range, put), runs, meta: encodeMeta(meta) };
+    const changes: TableChanges = {
+      entries: (put) => this.#putAll(range, put),
+      pages: this.#pagesOf(keys),
+      runs,
+      meta: encodeMeta(meta),
+    };
     this.#table.commit(changes, (committed) => {
       if (!committed.ok) return done({ parts: this.#parts, error: committed.error });
       this.#parts = parts;
       if (isLast) done(null);
       else this.run(done);
     });
+  }
+
+  /** The changed pages of these keys. They share a commit with the entries that list them. */
+  #pagesOf(keys: readonly string[]): readonly PageChange[] {
+    const { pages } = this.#layer;
+    if (pages.size === 0) return [];
+    const encoded = new EntryArena();
+    const changes: PageChange[] = [];
+    for (const key of keys) {
+      for (const [id, history] of pages.get(key) ?? [])
+        changes.push([id, history && encoded.at(this.#format.encodeEntry({ base: null, history }, encoded))]);
+    }
+    return changes;
   }
 
   #putAll({ keys, from }: KeyRange, put: PutEntry): void {
@@ -88,7 +107,11 @@ export class Checkpoint<Op> {
       const entry = (from === null ? entries.get(key) : entries.valueAt(from + at)) ?? noEntry();
       if (typeof entry === 'number') put(key, this.#layer.encodedEntry(entry));
       else if (isEmpty(entry)) put(key, null);
-      else put(key, encodedNow.at(this.#format.encodeEntry(entry, encodedNow)));
+      else
+        put(
+          key,
+          encodedNow.at(this.#format.encodeEntry(entry instanceof PagedEntry ? entry.sealed : entry, encodedNow)),
+        );
     }
   }
 }

@@ -7,24 +7,19 @@ import { originsOf } from '../../base/summary-codec.js';
 import { STORAGE_LIMITS, type StorageLimits } from '../../disk/limits.js';
 import type { LogDirectory } from '../../disk/log-directory.js';
 import { FIRST_SEGMENT, WriteAheadLog, type WriteAheadLogOptions } from '../../disk/write-ahead-log.js';
-import { isEmpty, withInserted } from '../core/keys/key-history.js';
+import { isEmpty, viewOf, withInserted } from '../core/keys/key-history.js';
+import type { History } from '../core/model/history.js';
 import { VersionVector } from '../core/model/version-vector.js';
 import type { Write } from '../core/model/write.js';
 import type { ReplicaState } from '../core/ports/state.js';
 import type { FlushedStorage, Visit } from '../core/ports/storage.js';
 import { Checkpoint } from './checkpoint.js';
 import { type CheckpointMeta, decodeMeta, NO_CHECKPOINT, NO_STATE, type StoredPart } from './checkpoint-meta.js';
-import { EXPIRING, type Layer, Layers } from './layers.js';
+import { EXPIRING, type Layer } from './layer.js';
+import { Layers } from './layers.js';
+import type { HeldEntry } from './paged-entry.js';
 import { presentKeys, walkPresent } from './present.js';
-import {
-  type Change,
-  type Entry,
-  keyOf,
-  type OperationCodec,
-  OriginDictionary,
-  RecordFormat,
-  readable,
-} from './record-format.js';
+import { type Change, keyOf, type OperationCodec, OriginDictionary, RecordFormat, readable } from './record-format.js';
 import { readRun } from './run-reader.js';
 import type { Table } from './table.js';
 
@@ -127,6 +122,10 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     return this.#layers.find(key).entry.history;
   }
 
+  view(key: string): History<Op> {
+    return viewOf(this.#layers.find(key).entry);
+  }
+
   base(key: string): Write<Op> | null {
     return this.#layers.find(key).entry.base;
   }
@@ -143,7 +142,10 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   insertAll(key: string, writes: readonly Write<Op>[], positions: readonly number[]): void {
     for (const write of writes) this.#registerOrigins(write);
     const entry = this.#layers.toChange(key);
-    entry.history = withInserted(entry.history, writes, positions);
+    const from = positions[0] ?? 0;
+    const between = viewOf(entry).slice(from, (positions.at(-1) ?? -1) + 1 - writes.length);
+    const offsets = positions.map((position) => position - from);
+    this.#layers.splice(entry, from, between.length, withInserted(between, writes, offsets));
     for (const [i, write] of writes.entries()) {
       this.onStored?.(write);
       this.#noteWrite(write, false);
@@ -156,7 +158,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   }
 
   settle(key: string, present: boolean): void {
-    if (present) this.#registerExpiring(this.history(key)[0] ?? null);
+    if (present) this.#registerExpiring(this.view(key).at(0) ?? null);
     this.#record({ kind: 'settle', key, present });
   }
 
@@ -221,7 +223,8 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
 
   walk(after: string | null, reverse: boolean, visit: Visit<Op>): void {
     const { live, frozen } = this.#layers;
-    walkPresent(this.#config.table, [live, frozen], this.#format, { after, reverse, visit });
+    const decode = this.#layers.entryOf.bind(this.#layers);
+    walkPresent(this.#config.table, [live, frozen], this.#format, decode, { after, reverse, visit });
   }
 
   /** Makes all earlier changes durable with one sync, and begins a checkpoint when it is due. */
@@ -397,9 +400,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
         }
         const entry = this.#layers.toChange(write.key);
         if (isEmpty(entry)) this.#keyCount += 1;
-        // Inserting into an empty array would over-allocate, and most keys have one write.
-        if (entry.history.length === 0) entry.history = [write];
-        else entry.history.splice(position, 0, write);
+        this.#layers.splice(entry, position, 0, [write]);
         this.#noteWrite(write, false);
         break;
       }
@@ -434,7 +435,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     }
   }
 
-  #replaceBase(key: string, entry: Entry<Op>, base: Write<Op> | null): void {
+  #replaceBase(key: string, entry: HeldEntry<Op>, base: Write<Op> | null): void {
     const had = this.#expiresOf(entry.base);
     const has = this.#expiresOf(base);
     if (had !== null) this.#layers.live.run(EXPIRING).remove({ acceptTime: had, key });
@@ -447,7 +448,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   }
 
   /** Changes the key's entry in the live layer. */
-  #change(key: string, change: (entry: Entry<Op>) => void): void {
+  #change(key: string, change: (entry: HeldEntry<Op>) => void): void {
     const entry = this.#layers.toChange(key);
     const wasEmpty = isEmpty(entry);
     change(entry);
@@ -455,8 +456,8 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   }
 
   /** Removes `count` writes, from `position` on, from their history and their runs. */
-  #take(entry: Entry<Op>, position: number, count: number): readonly Write<Op>[] {
-    const writes = entry.history.splice(position, count);
+  #take(entry: HeldEntry<Op>, position: number, count: number): readonly Write<Op>[] {
+    const writes = this.#layers.splice(entry, position, count, []);
     if (writes.length < count) throw new RangeError(`no write at position ${position + writes.length}`);
     for (const write of writes) this.#layers.live.run(write.origin).remove(write);
     this.#layers.live.decodedWrites -= count;
@@ -534,7 +535,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
 
   #exceeds(bytes: number, keys: number): boolean {
     const { live } = this.#layers;
-    // A key with a long history is rewritten in full, so the checkpoint waits until as much other data has changed.
+    // A large entry is rewritten in full, so the checkpoint waits until as much other data has changed.
     const due = Math.max(bytes, 2 * live.copiedBytesMax);
     if (this.#logBytes + live.copiedBytes >= due || live.entries.size >= keys) return true;
     // After a failure, only the limits above delay the next attempt.

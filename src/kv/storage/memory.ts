@@ -2,6 +2,7 @@ import type { Origin } from '../../base/ids.js';
 import { SortedMap } from '../../base/maps.js';
 import { type Done, succeed } from '../../base/outcome.js';
 import { isEmpty, withInserted } from '../core/keys/key-history.js';
+import type { History } from '../core/model/history.js';
 import { VersionVector } from '../core/model/version-vector.js';
 import { afterTime, compareRunPositions, type RunPosition, type Write } from '../core/model/write.js';
 import type { ReplicaState } from '../core/ports/state.js';
@@ -46,6 +47,10 @@ export class MemoryStorage<Op> implements FlushedStorage<Op> {
 
   history(key: string): readonly Write<Op>[] {
     return this.#entries.get(key)?.history ?? [];
+  }
+
+  view(key: string): History<Op> {
+    return this.history(key);
   }
 
   base(key: string): Write<Op> | null {

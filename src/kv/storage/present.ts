@@ -1,8 +1,9 @@
+import type { BytesPart } from '../../base/byte-codec.js';
 import { compareKeys, compareKeysDescending } from '../../base/ids.js';
 import { isEmpty } from '../core/keys/key-history.js';
-import type { Visit } from '../core/ports/storage.js';
-import type { Layer } from './layers.js';
-import type { Entry, RecordFormat } from './record-format.js';
+import type { KeyEntry, Visit } from '../core/ports/storage.js';
+import type { Layer } from './layer.js';
+import type { RecordFormat } from './record-format.js';
 import type { Table } from './table.js';
 
 /** The layers from top to bottom; null for a layer that does not exist. */
@@ -31,10 +32,10 @@ export function walkPresent<Op>(
   table: Table,
   all: Layers<Op>,
   format: RecordFormat<Op>,
+  decode: (key: string, stored: BytesPart) => KeyEntry<Op>,
   { after, reverse, visit }: Walk<Op>,
 ): void {
   const layers = all.filter((layer) => layer !== null && layer.entries.size > 0) as readonly Layer<Op>[];
-  const decode = format.decodeEntry.bind(format);
   if (layers.length === 0) return table.walk(after, reverse, (key, found) => visit(key, decode(key, found)));
   const compare = reverse ? compareKeysDescending : compareKeys;
   const changed = mergeByRank(
@@ -62,7 +63,7 @@ export function walkPresent<Op>(
   give(null);
 }
 
-function entryIn<Op>(layers: readonly Layer<Op>[], format: RecordFormat<Op>, key: string): Entry<Op> | undefined {
+function entryIn<Op>(layers: readonly Layer<Op>[], format: RecordFormat<Op>, key: string): KeyEntry<Op> | undefined {
   for (const layer of layers) {
     const entry = layer.entries.get(key);
     if (entry !== undefined)

@@ -14,6 +14,7 @@ import {
 import { VersionVector } from '../core/model/version-vector.js';
 import { type AcceptStamp, boundOf, type Draft, setBound, type Write, withOperation } from '../core/model/write.js';
 import type { CompactionState, ReplicaState } from '../core/ports/state.js';
+import type { KeyEntry } from '../core/ports/storage.js';
 import type { EntryArena } from './entry-arena.js';
 
 /** The data that storage keeps for one key. */
@@ -22,6 +23,25 @@ export interface Entry<Op> {
   base: Write<Op> | null;
   /** The writes that are not compacted, in ascending order. */
   history: Write<Op>[];
+}
+
+/** An entry as the table stores it. If it has pages, `history` has only the writes after them. */
+export interface TableEntry<Op> extends Entry<Op> {
+  readonly pages?: PageList;
+}
+
+/** For each page of a history: its ID, the position after its last write, and the accept time of its first. */
+type PageList = Readonly<Record<'ids' | 'ends' | 'times', readonly number[]>>;
+
+/** The memory of the objects of a decoded put, and of each further write that it names. Other operations take less. */
+export const DECODED_WRITE_BYTES = 512;
+const DECODED_NAME_BYTES = 80;
+
+/** The memory of writes that were decoded from this many bytes. */
+export function memoryOf(writes: readonly Write<unknown>[], bytes: number): number {
+  let memory = bytes + DECODED_WRITE_BYTES * writes.length;
+  for (const { overToo } of writes) if (overToo !== undefined) memory += DECODED_NAME_BYTES * (1 + overToo.length);
+  return memory;
 }
 
 export function noEntry<Op>(): Entry<Op> {
@@ -61,6 +81,18 @@ const UNSEEN = 10;
  */
 const FIRST = 11;
 const REMOVE_MORE = 12;
+
+/* The flags with which an entry begins. Its list of pages, its base and its writes follow. A page has neither flag. */
+const HAS_BASE = 1;
+const HAS_PAGES = 2;
+
+/** The values of a page up to this size share one copy of it. A value that outlives a larger page would retain too much. */
+const SHARED_PAGE_BYTES_MAX = 16 * 1024;
+
+/** True if an encoded entry has pages. */
+export function hasPages({ bytes, start }: BytesPart): boolean {
+  return ((bytes[start] ?? 0) & HAS_PAGES) !== 0;
+}
 
 /** Flags that are added to twice the kind of a write. `PART` came later, and is larger than every doubled kind. */
 const RESUBMITTED = 1;
@@ -187,9 +219,10 @@ export class RecordFormat<Op> {
   }
 
   /** Adds the snapshot value and the history of a key. The key itself is not included. */
-  encodeEntry({ base, history }: Entry<Op>, entries: EntryArena): number {
+  encodeEntry({ base, history, pages }: KeyEntry<Op> & Pick<TableEntry<Op>, 'pages'>, entries: EntryArena): number {
     const writer = entries.begin();
-    writer.number(base === null ? 0 : 1);
+    writer.number((base === null ? 0 : HAS_BASE) + (pages === undefined ? 0 : HAS_PAGES));
+    if (pages !== undefined) writePageList(writer, pages);
     if (base !== null) this.#write(writer, base);
     for (const write of history) this.#write(writer, write);
     return entries.keep();
@@ -206,38 +239,64 @@ export class RecordFormat<Op> {
   }
 
   /** Throws ERR_CORRUPT if the bytes are not an entry: a table has no checksums. */
-  decodeEntry(key: string, { bytes, start, end }: BytesPart): Entry<Op> {
+  decodeEntry(key: string, { bytes, start, end }: BytesPart): TableEntry<Op> {
     const reader = this.#reader;
     try {
       reader.open(bytes, start, end);
-      const base = reader.number() === 0 ? null : this.#read(reader, key);
+      const flags = reader.number();
+      const pages = (flags & HAS_PAGES) === 0 ? null : readPageList(reader);
+      const base = (flags & HAS_BASE) === 0 ? null : this.#read(reader, key);
       // Most keys have one write, and an array that starts empty over-allocates.
       const history = reader.remaining > 0 ? [this.#read(reader, key)] : [];
       while (reader.remaining > 0) history.push(this.#read(reader, key));
-      return { base, history };
+      return pages === null ? { base, history } : { base, history, pages };
     } catch (thrown) {
       throw unreadable(`the entry of key ${JSON.stringify(key)}`, thrown);
     }
   }
 
+  /** Throws ERR_CORRUPT if the bytes are not a page of `count` writes. */
+  decodePage(key: string, { bytes, start, end }: BytesPart, count: number): readonly Write<Op>[] {
+    const reader = this.#reader;
+    const isShared = end - start <= SHARED_PAGE_BYTES_MAX;
+    try {
+      if (isShared) reader.open(new Uint8Array(bytes.subarray(start, end)));
+      else reader.open(bytes, start, end);
+      const flags = reader.number();
+      const writes: Write<Op>[] = [];
+      while (reader.remaining > 0) writes.push(this.#read(reader, key, isShared));
+      if (flags !== 0 || writes.length !== count) throw new RangeError(`it does not have ${count} writes`);
+      return writes;
+    } catch (thrown) {
+      throw unreadable(`a page of key ${JSON.stringify(key)}`, thrown);
+    }
+  }
+
   /**
-   * Decodes the only write of a key; null if the entry holds more, or less. Throws ERR_CORRUPT if the bytes are not an
-   * entry.
+   * Decodes only the write with this stamp, in a page or in the history of an entry without pages; null if it is not
+   * there. Throws ERR_CORRUPT if the bytes are neither.
    */
-  decodeOnly(key: string, { bytes, start, end }: BytesPart): Write<Op> | null {
+  findWrite(key: string, { bytes, start, end }: BytesPart, { origin, acceptTime }: AcceptStamp): Write<Op> | null {
     const reader = this.#reader;
     try {
       reader.open(bytes, start, end);
-      if (reader.number() !== 0 || reader.remaining === 0) return null;
-      const write = this.#read(reader, key);
-      return reader.remaining === 0 ? write : null;
+      for (let isBase = reader.number() !== 0; reader.remaining > 0; isBase = false) {
+        const at = end - reader.remaining;
+        const ordinal = reader.number();
+        if (reader.time() === acceptTime && !isBase && this.#dictionary.originAt(ordinal) === origin) {
+          reader.open(bytes, at, end);
+          return this.#read(reader, key);
+        }
+        this.#skipAfterStamp(reader);
+      }
+      return null;
     } catch (thrown) {
       throw unreadable(`the entry of key ${JSON.stringify(key)}`, thrown);
     }
   }
 
   /** Returns the entry without shared buffers other than those of `slab`, so that it can be retained. */
-  detached({ base, history }: Entry<Op>, slab?: Slab): Entry<Op> {
+  detached({ base, history }: KeyEntry<Op>, slab?: Slab): Entry<Op> {
     return {
       base: base === null ? null : this.#detached(base, slab),
       history: history.map((write) => this.#detached(write, slab)),
@@ -362,14 +421,30 @@ export class RecordFormat<Op> {
     return { origin, acceptTime: acceptTime - reader.number() };
   }
 
-  #read(reader: ByteReader, key: string): Write<Op> {
+  #skipAfterStamp(reader: ByteReader): void {
+    reader.skipText();
+    reader.time();
+    const word = reader.number();
+    reader.skipText();
+    if ((word & KNOWS) === 0) return;
+    const knows = reader.number();
+    if ((knows & HAS_DATE) !== 0) reader.number();
+    if ((knows & HAS_AFTER) !== 0) reader.number();
+    if ((knows & HAS_OVER) !== 0) this.#readOver(reader, 0);
+    if ((knows & HAS_OVER_TOO) !== 0) this.#readOverToo(reader, 0);
+    if ((knows & HAS_SPARES) !== 0) reader.number();
+    if ((knows & HAS_SUMMARY) !== 0) this.#readSummary(reader, (knows & HAS_EXTENSION) !== 0);
+  }
+
+  /** `isShared` is true if the value may point into the bytes that are read. */
+  #read(reader: ByteReader, key: string, isShared = false): Write<Op> {
     const origin = this.#dictionary.originAt(reader.number());
     const acceptTime = reader.time();
     const client = reader.text() as ClientId;
     const clientTime = reader.time();
     const word = reader.number();
     if (word > KIND_WORD_MAX) throw new RangeError(`invalid write flags ${word}`);
-    const operation = this.#codec.decode((word % PART) >>> 1, reader.bytes());
+    const operation = this.#codec.decode((word % PART) >>> 1, isShared ? reader.view() : reader.bytes());
     const write: Draft<Op> = { origin, acceptTime, client, clientTime, key, operation };
     if ((word & RESUBMITTED) !== 0) write.resubmitted = true;
     if ((word & PART) !== 0) write.part = true;
@@ -403,6 +478,26 @@ export class RecordFormat<Op> {
     }
     return vector;
   }
+}
+
+function writePageList(writer: ByteWriter, { ids, ends, times }: PageList): void {
+  writer.number(ids.length);
+  for (let at = 0, start = 0; at < ids.length; start = ends[at++] as number) {
+    writer.number(ids[at] as number);
+    writer.number((ends[at] as number) - start);
+    writer.time(times[at] as number);
+  }
+}
+
+function readPageList(reader: ByteReader): PageList {
+  const list = { ids: [] as number[], ends: [] as number[], times: [] as number[] };
+  for (let left = reader.number(), end = 0; left > 0; left--) {
+    list.ids.push(reader.number());
+    end += reader.number();
+    list.ends.push(end);
+    list.times.push(reader.time());
+  }
+  return list;
 }
 
 /* The state of compaction is JSON, in which a vector is `{ "entries": [[origin, accept time], ...] }`. */

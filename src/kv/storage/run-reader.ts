@@ -1,6 +1,7 @@
 import { compareKeys, type Origin } from '../../base/ids.js';
 import { compareRunPositions, minPosition, RUN_END, type RunPosition, type Write } from '../core/model/write.js';
-import { IN_ENTRY, type Layers } from './layers.js';
+import { IN_ENTRY } from './layer.js';
+import type { Layers } from './layers.js';
 import type { RunWrites, Table } from './table.js';
 
 /** Iterates over the table's writes of a run, after a given position. */

@@ -15,6 +15,10 @@ export interface Table {
    * Each entry is valid until the next read. It ends after the last key, or when `visit` returns false.
    */
   walk(after: string | null, reverse: boolean, visit: (key: string, found: BytesPart) => boolean): void;
+  /** The page of a long history; undefined if there is none. It is valid until the next read. */
+  page(id: number): BytesPart | undefined;
+  /** The highest ID of a page; 0 if there is none. */
+  lastPage(): number;
   /** Returns the writes of an origin with accept times above `after`, up to `upTo`, several at a time. */
   run(ordinal: number, after: number, upTo: number): Iterator<RunWrites>;
   /** The approximate number of writes that `run` would return. */
@@ -31,6 +35,8 @@ export const EMPTY_TABLE: Table = {
   entry: () => undefined,
   keys: () => [].values(),
   walk: () => undefined,
+  page: () => undefined,
+  lastPage: () => 0,
   run: () => [].values(),
   count: () => 0,
   meta: () => undefined,
@@ -41,9 +47,14 @@ export const EMPTY_TABLE: Table = {
 /** Puts the entry of a key; null if the key has no data any more. */
 export type PutEntry = (key: string, entry: BytesPart | null) => void;
 
+/** A new page, or null to remove one if it exists. */
+export type PageChange = readonly [id: number, page: BytesPart | null];
+
 export interface TableChanges {
   /** Puts each changed entry. The entries must stay valid until the commit completes. */
   readonly entries: (put: PutEntry) => void;
+  /** The changed pages of those entries. */
+  readonly pages?: readonly PageChange[];
   /** The changes to the runs of origins, by ordinal. */
   readonly runs: Iterable<readonly [ordinal: number, changes: RunChanges]>;
   readonly meta: Uint8Array;

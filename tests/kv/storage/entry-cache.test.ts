@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { EntryCache, type Found } from '../../../src/kv/storage/layers.js';
+import { EntryCache, type Found } from '../../../src/kv/storage/entry-cache.js';
 
 const KEYS_MAX = 2 * 16_384;
 const BYTES_MAX = 2 * 4 * 1024 * 1024;

@@ -218,7 +218,11 @@ describe('the disk format', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         const entry = { bytes, start: 0, end: bytes.length };
-        for (const read of [() => format.decodeEntry('k', entry), () => format.decodeOnly('k', entry)]) {
+        for (const read of [
+          () => format.decodeEntry('k', entry),
+          () => format.findWrite('k', entry, { origin: dictionary.originAt(0), acceptTime: 1 }),
+          () => format.decodePage('k', entry, 1),
+        ]) {
           try {
             read();
           } catch (thrown) {

@@ -209,6 +209,9 @@ class Mirror implements ReplicaStorage<KvOperation> {
   history(key: string): readonly Write<KvOperation>[] {
     return this.#storage.history(key);
   }
+  view(key: string) {
+    return this.#storage.view(key);
+  }
   insert(write: Write<KvOperation>, position: number): void {
     this.#storage.insert(write, position);
     this.memory.insert(write, position);

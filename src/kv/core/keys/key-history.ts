@@ -1,6 +1,6 @@
-import { countBefore } from '../../../base/maps.js';
 import { assert } from '../../../base/outcome.js';
 import type { Folding } from '../../../base/state-machine.js';
+import { countEarlier, type History } from '../model/history.js';
 import type { KeyReading, KeyRules } from '../model/key-rules.js';
 import { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, dateOf, type StampOrder, type Write } from '../model/write.js';
@@ -17,8 +17,15 @@ import { droppedAt, needsReplay, replayOf } from './trail.js';
  */
 
 /** The position of `stamp` in `history`, or its insertion point. */
-export function positionOf<Op>(history: readonly Write<Op>[], stamp: AcceptStamp, order: StampOrder): number {
-  return countBefore(history.length, (at) => order(history[at] as AcceptStamp, stamp) < 0);
+export function positionOf<Op>(history: History<Op>, stamp: AcceptStamp, order: StampOrder): number {
+  let at = countEarlier(history, stamp.acceptTime);
+  while (at < history.length && order(history.at(at) as AcceptStamp, stamp) < 0) at += 1;
+  return at;
+}
+
+/** The history of an entry, for a caller that needs only some of its writes. */
+export function viewOf<Op>(entry: KeyEntry<Op>): History<Op> {
+  return entry.view ?? entry.history;
 }
 
 export interface Folded<Op, Value> {
@@ -238,16 +245,12 @@ export function withInserted<Op>(
 }
 
 /** True if nothing is stored for a key. */
-export function isEmpty({ base, history }: KeyEntry<unknown>): boolean {
-  return base === null && history.length === 0;
+export function isEmpty(entry: KeyEntry<unknown>): boolean {
+  return entry.base === null && viewOf(entry).length === 0;
 }
 
 /** The write with this stamp in a key's history; undefined if there is none. */
-export function writeAt<Op>(
-  history: readonly Write<Op>[],
-  stamp: AcceptStamp,
-  order: StampOrder,
-): Write<Op> | undefined {
-  const write = history[positionOf(history, stamp, order)];
+export function writeAt<Op>(history: History<Op>, stamp: AcceptStamp, order: StampOrder): Write<Op> | undefined {
+  const write = history.at(positionOf(history, stamp, order));
   return write !== undefined && order(write, stamp) === 0 ? write : undefined;
 }

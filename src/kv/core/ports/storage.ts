@@ -1,5 +1,6 @@
 import type { Origin } from '../../../base/ids.js';
 import type { Done } from '../../../base/outcome.js';
+import type { History } from '../model/history.js';
 import type { VersionVector } from '../model/version-vector.js';
 import type { Write } from '../model/write.js';
 import type { ReplicaState } from './state.js';
@@ -11,6 +12,8 @@ import type { ReplicaState } from './state.js';
 export interface ReplicaStorage<Op> {
   /** The writes on `key` in the log, in stamp order. Callers must not keep or modify the array. */
   history(key: string): readonly Write<Op>[];
+  /** Like `history`, at a cost that does not grow with its length. Any change invalidates it. */
+  view(key: string): History<Op>;
   /** Adds a write at `position` of its key's history. The key must not have a write with its stamp. */
   insert(write: Write<Op>, position: number): void;
   /** Like repeated `insert` into a non-empty history, with ascending `positions`, but in linear time. */
@@ -74,6 +77,8 @@ export interface FlushedStorage<Op> extends ReplicaStorage<Op> {
 export interface KeyEntry<Op> {
   readonly base: Write<Op> | null;
   readonly history: readonly Write<Op>[];
+  /** The same writes, if reading `history` is costly. */
+  readonly view?: History<Op>;
 }
 
 /** Receives a key and its entry. Returns true to continue. */

@@ -68,11 +68,13 @@ export interface LmdbEnvironment {
    * has this database.
    */
   readonly tails: Database<Buffer, string | Buffer> | null;
+  /** The pages of long histories, by ID. Null until a history needs it, for the same reason. */
+  readonly histories: Database<Buffer, Buffer> | null;
   readonly pageBytes: number;
 }
 
 const REQUIRED = ['entries', 'runs', 'meta'] as const;
-const NAMES = [...REQUIRED, 'tails'] as const;
+const NAMES = [...REQUIRED, 'tails', 'histories'] as const;
 
 export interface EnvironmentOptions {
   /** True to complete a commit before it is on disk. */
@@ -131,7 +133,7 @@ interface OpenedRoot {
   readonly root: RootDatabase;
   /** True if all required databases exist. */
   readonly isFinished: boolean;
-  readonly hasTails: boolean;
+  readonly known: readonly (typeof NAMES)[number][];
 }
 
 /**
@@ -142,7 +144,7 @@ function openRoot(path: string, options: RootDatabaseOptions): OpenedRoot {
   const root = open({
     path,
     noSubdir: false,
-    maxDbs: 4,
+    maxDbs: NAMES.length,
     ...(process.platform === 'linux' ? { mapSize: MAP_BYTES_MIN } : {}),
     overlappingSync: false,
     // If enabled, each batch has a second promise, whose rejection on a failed commit cannot be handled.
@@ -156,7 +158,7 @@ function openRoot(path: string, options: RootDatabaseOptions): OpenedRoot {
     const known = NAMES.filter((name) => names.includes(`${name}\0`));
     // Some are missing after a crash during their creation, in which case they never held data.
     if (known.length === names.length) {
-      return { root, isFinished: REQUIRED.every((name) => known.includes(name)), hasTails: known.includes('tails') };
+      return { root, isFinished: REQUIRED.every((name) => known.includes(name)), known };
     }
     const what = `only ${known.length} of ${names.length} databases have known names`;
     throw new BaristaError('ERR_CORRUPT', `${join(path, DATA_FILE)}: ${what}`);
@@ -168,7 +170,7 @@ function openRoot(path: string, options: RootDatabaseOptions): OpenedRoot {
 
 const OPTIONS = { encoding: 'binary', keyEncoder } as const;
 
-function databasesOf({ root, hasTails }: OpenedRoot): LmdbEnvironment {
+function databasesOf({ root, known }: OpenedRoot): LmdbEnvironment {
   const options = OPTIONS;
   // The adapter's types omit encoders.
   const walked = { name: 'entries', ...options, encoder: zeroCopyEncoder() };
@@ -178,7 +180,8 @@ function databasesOf({ root, hasTails }: OpenedRoot): LmdbEnvironment {
     walked: root.openDB(walked),
     runs: root.openDB({ name: 'runs', encoding: 'binary', keyEncoding: 'binary' }),
     meta: root.openDB({ name: 'meta', ...options }),
-    tails: hasTails ? openTails(root) : null,
+    tails: known.includes('tails') ? openTails(root) : null,
+    histories: known.includes('histories') ? openHistories(root) : null,
     pageBytes: (root.getStats() as { pageSize: number }).pageSize,
   };
 }
@@ -188,13 +191,20 @@ export function openTails(root: RootDatabase): Database<Buffer, string | Buffer>
   return root.openDB({ name: 'tails', ...OPTIONS });
 }
 
+/** Opens the database of the pages of long histories, and creates it if it does not exist. */
+export function openHistories(root: RootDatabase): Database<Buffer, Buffer> {
+  return root.openDB({ name: 'histories', encoding: 'binary', keyEncoding: 'binary' });
+}
+
 /** The size of the file, and of the unused pages in it, in bytes. */
-export function spaceIn({ root, entries, runs, meta, tails }: LmdbEnvironment): {
+export function spaceIn({ root, entries, runs, meta, tails, histories }: LmdbEnvironment): {
   readonly file: number;
   readonly free: number;
 } {
   const { pageSize, lastPageNumber, free } = root.getStats() as Stats;
-  const databases = [root, entries, runs, meta, tails].map((database) => (database?.getStats() ?? null) as Tree | null);
+  const databases = [root, entries, runs, meta, tails, histories].map(
+    (database) => (database?.getStats() ?? null) as Tree | null,
+  );
   let used = 2;
   for (const tree of [free, ...databases]) {
     if (tree !== null) used += tree.treeBranchPageCount + tree.treeLeafPageCount + tree.overflowPages;
@@ -202,7 +212,7 @@ export function spaceIn({ root, entries, runs, meta, tails }: LmdbEnvironment): 
   return { file: (lastPageNumber + 1) * pageSize, free: Math.max(0, lastPageNumber + 1 - used) * pageSize };
 }
 
-interface Tree {
+export interface Tree {
   readonly treeBranchPageCount: number;
   readonly treeLeafPageCount: number;
   readonly overflowPages: number;

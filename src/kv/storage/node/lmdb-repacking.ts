@@ -9,9 +9,11 @@ import {
   LEAST_KEY,
   type LmdbEnvironment,
   openEnvironment,
+  openHistories,
   openTails,
   putLast,
   spaceIn,
+  type Tree,
   transact,
 } from './lmdb-environment.js';
 
@@ -67,9 +69,11 @@ export class ChangedEntries {
     const { file, free } = spaceIn(environment);
     if (file < fileBytesMin) return false;
     const { entryCount } = environment.entries.getStats() as { entryCount: number };
-    const { treeLeafPageCount } = environment.runs.getStats() as { treeLeafPageCount: number };
+    const { treeLeafPageCount } = environment.runs.getStats() as Tree;
+    const histories = environment.histories?.getStats() as Tree | undefined;
+    const otherPages = treeLeafPageCount + (histories ? histories.treeLeafPageCount + histories.overflowPages : 0);
     const isSampled = this.#written >= SAMPLE_MIN;
-    const filled = (entryCount * this.#bytes) / this.#written + treeLeafPageCount * environment.pageBytes;
+    const filled = (entryCount * this.#bytes) / this.#written + otherPages * environment.pageBytes;
     const needed = isSampled ? Math.min(filled, file - free) : file - free;
     return file > bloatMax * needed && changed * 2 > entryCount;
   }
@@ -104,6 +108,7 @@ export class Repacking {
     const to = openEnvironment(this.#folder, { noSync: true });
     try {
       if (from.tails !== null) await this.#copyAll(to, from.tails, openTails(to.root));
+      if (from.histories !== null) await this.#copyAll(to, from.histories, openHistories(to.root));
       await this.#copyAll(to, from.entries, to.entries);
       await this.#copyAll(to, from.runs, to.runs);
       await this.#copyAll(to, from.meta, to.meta);

@@ -9,7 +9,14 @@ import { syncDirectory } from '../../../disk/node/directory.js';
 import { fileFailure } from '../../../disk/node/file-failure.js';
 import { freeBytes } from '../../../disk/node/free-bytes.js';
 import { removeLeftover } from '../../../disk/node/remove-leftover.js';
-import { EMPTY_TABLE, type RunChanges, type RunWrites, type Table, type TableChanges } from '../table.js';
+import {
+  EMPTY_TABLE,
+  type PageChange,
+  type RunChanges,
+  type RunWrites,
+  type Table,
+  type TableChanges,
+} from '../table.js';
 import { EntryJoiner, headLength, mayHaveTail, spaceOf } from './lmdb-entries.js';
 import {
   closeSynchronously,
@@ -19,6 +26,7 @@ import {
   LEAST_KEY,
   type LmdbEnvironment,
   openEnvironment,
+  openHistories,
   openTails,
   openToRead,
   putLast,
@@ -39,6 +47,7 @@ import {
 import { LmdbRuns } from './lmdb-runs.js';
 
 const DIGEST_BYTES = 32;
+const PAGE_ID_BYTES = 6;
 /**
  * The number of keys per read. Iterators are drained immediately, because an open one would prevent the reuse of
  * replaced pages.
@@ -60,7 +69,7 @@ const REPACKED = 'repacked-';
  * thread.
  *
  * `entries`: key -> encoded entry (for a long key, preceded by the key's length and text). `runs`: see LmdbRuns.
- * `meta`: the checkpoint metadata. `tails`: see lmdb-entries.ts.
+ * `meta`: the checkpoint metadata. `tails`: see lmdb-entries.ts. `histories`: page ID -> page of a long history.
  */
 export class LmdbTable implements Table {
   readonly #path: string;
@@ -184,6 +193,16 @@ export class LmdbTable implements Table {
     return found;
   }
 
+  page(id: number): BytesPart | undefined {
+    const bytes = this.#toRead().histories?.getBinaryFast(pageKey(id));
+    return bytes && { bytes, start: 0, end: bytes.length };
+  }
+
+  lastPage(): number {
+    const [last] = this.#toRead().histories?.getKeys({ reverse: true, end: LEAST_KEY, limit: 1 }) ?? [];
+    return last?.readUIntBE(0, PAGE_ID_BYTES) ?? 0;
+  }
+
   *keys(after?: string): Generator<string, undefined> {
     for (const key of this.#inOrder(this.#read(after === undefined ? LEAST_KEY : prefixStart(after)))) {
       if (after === undefined || compareKeys(key, after) > 0) yield key;
@@ -236,7 +255,7 @@ export class LmdbTable implements Table {
     return this.#toRead().meta.getBinary(META);
   }
 
-  commit({ entries, runs, meta }: TableChanges, done: Done<void>): void {
+  commit({ entries, pages = [], runs, meta }: TableChanges, done: Done<void>): void {
     const commit = async (): Promise<void> => {
       const { work, ended } = this.#repacking ?? {};
       // A repacking in progress may already have copied the keys that this commit changes. Its file would then replace
@@ -253,11 +272,13 @@ export class LmdbTable implements Table {
       const records = recordsOf(entries, this.#environment.pageBytes);
       const changedRuns = [...runs];
       if (records.some(({ tail }) => tail !== null)) this.#needTails();
-      this.#checkSpace(records, changedRuns);
+      if (pages.length > 0) this.#needHistories();
+      this.#checkSpace(records, pages, changedRuns);
       committed = this.#environment;
       await transact(committed.root, () => {
         for (const [ordinal, changes] of changedRuns) this.#runs.change(ordinal, changes);
         for (const record of records) this.#put(record);
+        for (const page of pages) this.#putPage(page);
         void this.#environment.meta.put(META, Buffer.from(meta));
       });
     };
@@ -398,13 +419,28 @@ export class LmdbTable implements Table {
     if (environment.tails === null) this.#opened = { ...environment, tails: openTails(environment.root) };
   }
 
+  #needHistories(): void {
+    const environment = this.#environment;
+    if (environment.histories === null) this.#opened = { ...environment, histories: openHistories(environment.root) };
+  }
+
+  #putPage([id, page]: PageChange): void {
+    const { histories } = this.#environment;
+    if (page === null) void histories?.remove(pageKey(id));
+    else void histories?.put(pageKey(id), ranged(page));
+  }
+
   /**
    * Throws if the disk lacks space for the commit. LMDB would notice only halfway through, and may then abort the
    * process.
    */
-  #checkSpace(records: readonly EntryRecord[], runs: readonly (readonly [number, RunChanges])[]): void {
+  #checkSpace(
+    records: readonly EntryRecord[],
+    pages: readonly PageChange[],
+    runs: readonly (readonly [number, RunChanges])[],
+  ): void {
     const left = freeBytes(this.#path) + spaceIn(this.#environment).free;
-    if (left < spaceFor(this.#environment, records, runs)) {
+    if (left < spaceFor(this.#environment, records, runs) + spaceForPages(this.#environment, pages)) {
       throw Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
     }
   }
@@ -486,6 +522,17 @@ function spaceFor(
   }
   const pages = Math.min(records.length, leavesOf(entries)) + Math.min(writes, leavesOf(runs));
   return bytes + pages * pageBytes;
+}
+
+/** Like `spaceFor`, for the pages of histories. Each may change another leaf. */
+function spaceForPages({ pageBytes }: LmdbEnvironment, pages: readonly PageChange[]): number {
+  return pages.reduce((sum, [, page]) => sum + pageBytes + (page === null ? 0 : page.end - page.start), 0);
+}
+
+function pageKey(id: number): Buffer {
+  const key = Buffer.allocUnsafe(PAGE_ID_BYTES);
+  key.writeUIntBE(id, 0, PAGE_ID_BYTES);
+  return key;
 }
 
 /** Throws ERR_CORRUPT, or ERR_STORAGE if the file cannot be opened. */

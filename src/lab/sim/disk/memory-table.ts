@@ -15,6 +15,7 @@ export class MemoryTable implements Table {
   readonly #sortedKeys = new SortedKeys(this.#entries);
   /** The writes of each origin ordinal, by accept time and key. */
   readonly #runs = new Map<number, SortedMap<RunPosition, string>>();
+  readonly pages = new Map<number, Uint8Array>();
   #meta: Uint8Array | undefined;
   /** Each function completes one held commit. */
   readonly held: (() => void)[] = [];
@@ -25,8 +26,15 @@ export class MemoryTable implements Table {
   commits = 0;
 
   entry(key: string): BytesPart | undefined {
-    const bytes = this.#entries.get(key);
-    return bytes === undefined ? undefined : { bytes, start: 0, end: bytes.length };
+    return partOf(this.#entries.get(key));
+  }
+
+  page(id: number): BytesPart | undefined {
+    return partOf(this.pages.get(id));
+  }
+
+  lastPage(): number {
+    return [...this.pages.keys()].reduce((last, id) => Math.max(last, id), 0);
   }
 
   keys(after?: string): Iterator<string> {
@@ -56,10 +64,10 @@ export class MemoryTable implements Table {
     return this.#meta;
   }
 
-  commit({ entries, runs, meta }: TableChanges, done: Done<void>): void {
+  commit({ entries, pages = [], runs, meta }: TableChanges, done: Done<void>): void {
     const copies: (readonly [string, Uint8Array | null])[] = [];
     entries((key, entry) => {
-      copies.push([key, entry === null ? null : new Uint8Array(entry.bytes.subarray(entry.start, entry.end))]);
+      copies.push([key, entry && copyOf(entry)]);
     });
     const changes = { entries: copies, runs: [...runs], meta: new Uint8Array(meta) };
 
@@ -67,6 +75,10 @@ export class MemoryTable implements Table {
       if (this.failCommits) return done(fail(new BaristaError('ERR_STORAGE', 'the disk is full')));
       this.commits += 1;
       for (const [key, entry] of changes.entries) this.#set(key, entry);
+      for (const [id, page] of pages) {
+        if (page === null) this.pages.delete(id);
+        else this.pages.set(id, copyOf(page));
+      }
       for (const [ordinal, { times, keys, present }] of changes.runs) {
         const run = this.#runs.get(ordinal) ?? new SortedMap<RunPosition, string>(compareRunPositions);
         this.#runs.set(ordinal, run);
@@ -98,6 +110,7 @@ export class MemoryTable implements Table {
       for (const [at, key] of run.entries()) writes.set(at, key);
       copy.#runs.set(ordinal, writes);
     }
+    for (const [id, page] of this.pages) copy.pages.set(id, page);
     copy.#meta = this.#meta;
     return copy;
   }
@@ -115,4 +128,12 @@ export class MemoryTable implements Table {
     this.#entries.set(key, entry);
     if (isNew) this.#sortedKeys.add(key);
   }
+}
+
+function partOf(bytes: Uint8Array | undefined): BytesPart | undefined {
+  return bytes && { bytes, start: 0, end: bytes.length };
+}
+
+function copyOf({ bytes, start, end }: BytesPart): Uint8Array {
+  return new Uint8Array(bytes.subarray(start, end));
 }

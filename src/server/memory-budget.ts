@@ -1,4 +1,5 @@
 import { STORAGE_LIMITS } from '../disk/limits.js';
+import { CORE_LIMITS, type CoreLimits } from '../kv/core/model/limits.js';
 import type { StorageTuning } from '../kv/storage/node/data-directory.js';
 
 /*
@@ -28,7 +29,7 @@ export function scaled(full: number, budget: number | undefined): number {
   return Math.round(full * Math.min(1, (budget ?? FULL_BYTES) / FULL_BYTES));
 }
 
-/** Scales the limits that bound the memory of the layers, of a commit's dirty pages and of the cache. */
+/** Scales the limits that bound the memory of the layers, of a commit's dirty pages and of the caches. */
 export function storageTuningOf(budget: number | undefined): StorageTuning {
   const names = [
     'checkpointLogBytes',
@@ -37,9 +38,20 @@ export function storageTuningOf(budget: number | undefined): StorageTuning {
     'commitWrites',
     'commitKeys',
     'cachedKeysMax',
+    'cachedBytesMax',
+    'longBytesMax',
   ] as const;
   return {
     limits: Object.fromEntries(names.map((name) => [name, scaled(STORAGE_LIMITS[name], budget)])),
     noReadAhead: budget !== undefined && budget < FULL_BYTES,
+  };
+}
+
+/** Scales the caches of the core. The indexes of long histories also grow beyond a full budget, since rebuilding one is slow. */
+export function coreLimitsOf(budget: number | undefined): Partial<CoreLimits> {
+  return {
+    longBytesMax: Math.round((CORE_LIMITS.longBytesMax * (budget ?? FULL_BYTES)) / FULL_BYTES),
+    foldedKeysMax: scaled(CORE_LIMITS.foldedKeysMax, budget),
+    readingsBytesMax: scaled(CORE_LIMITS.readingsBytesMax, budget),
   };
 }

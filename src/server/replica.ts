@@ -43,6 +43,7 @@ import { CertificateWatch, ownCertificates } from './certificates.js';
 import type { DataOptions } from './data.js';
 import { type Environment, SYSTEM } from './environment.js';
 import { FileGroupDisk } from './group-disk.js';
+import { coreLimitsOf } from './memory-budget.js';
 import type { DiskWatch } from './metrics/disk-watch.js';
 import { reachedFrom } from './reached-from.js';
 import type { WebPortOptions } from './web/options.js';
@@ -209,6 +210,7 @@ export async function startReplica(
     openReplica: (peers) => {
       const core = new Replica({
         ...config,
+        limits: coreLimitsOf(options.memoryBytes),
         trust: control?.trust(),
         origin: origin(),
         peers,

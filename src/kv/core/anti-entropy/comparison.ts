@@ -1,7 +1,7 @@
 import { Digest } from '../../../base/hash.js';
 import { compareKeys, type ReplicaId } from '../../../base/ids.js';
 import { replayFromPeer } from '../bases/exact-replay.js';
-import { foldHistory, isExpired, type ValueUnder } from '../keys/key-history.js';
+import { foldHistory, isExpired, type ValueUnder, viewOf } from '../keys/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { CompareRequest, Comparison, SnapshotPage } from '../messages/messages.js';
 import type { VersionVector } from '../model/version-vector.js';
@@ -198,7 +198,7 @@ export class Comparisons<Op, Value> {
       keys = keys + 1;
       last = key;
       const folded = log.readEntry(key, entry, log.seen);
-      isKnown &&= folded?.kind !== 'unknown' && entry.history.every((it) => held.includes(it));
+      isKnown &&= folded?.kind !== 'unknown' && log.histories.beyond(key, viewOf(entry), held).length === 0;
       bytes += this.#add(digest, key, folded, asOf);
       return true;
     });

@@ -8,6 +8,7 @@ import { isIncluded } from '../keys/summary.js';
 import { anyNeedsReplay, needsReplay, replayOf } from '../keys/trail.js';
 import { Collisions, dropCopies } from '../log/device-writes.js';
 import type { WriteLog } from '../log/write-log.js';
+import { countEarlier } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { RunMerge } from '../model/run-merge.js';
 import type { VersionVector } from '../model/version-vector.js';
@@ -146,7 +147,7 @@ function compactKey<Op, Value>(
   settled: number,
 ): void {
   const { machine } = rules;
-  const history = log.storage.history(key);
+  const history = affectedBy(log, key, upTo);
   const claimed = history.filter((stamp) => log.seen.includes(stamp));
   const due = claimed.filter(({ acceptTime }) => acceptTime <= upTo);
   if (due.length === 0) return;
@@ -179,17 +180,44 @@ function compactKey<Op, Value>(
 
   const isPrefix = history[due.length - 1] === due.at(-1);
   for (const write of repeats) log.drop(write);
-  for (const write of losers) log.exchange(overruled(write), positionOf(log.storage.history(key), write, log.order));
+  for (const write of losers) log.exchange(overruled(write), positionOf(log.storage.view(key), write, log.order));
   const isDelete = base !== null && machine.isDelete(base.operation);
-  // A base that is the last of these writes is not stored a second time.
-  if (isPrefix && base === due.at(-1) && !isDelete) {
-    if (due.length > 1) log.remove(key, 0, due.length - 1);
-    return log.settle(key);
+  const replace = (): void => {
+    // A base that is the last of these writes is not stored a second time.
+    if (isPrefix && base === due.at(-1) && !isDelete) {
+      if (due.length > 1) log.remove(key, 0, due.length - 1);
+      return log.settle(key);
+    }
+    if (isPrefix) log.remove(key, 0, due.length);
+    else for (const write of due) log.drop(write);
+    // A delete that was the base only for the sake of these late writes returns to the archive.
+    if (base !== before || (isDelete && base === stored)) log.setCompacted(key, base);
+  };
+  if (isPrefix && before === stored) log.histories.compacting(key, due.length, replace);
+  else replace();
+}
+
+/**
+ * The writes on a key up to the accept time `upTo`, and the later ones up to the last that decides their conflicts or
+ * yields to them. So a step does not read the rest of a long history.
+ */
+function affectedBy<Op, Value>(log: WriteLog<Op, Value>, key: string, upTo: number): readonly Write<Op>[] {
+  const history = log.storage.view(key);
+  const index = log.histories.indexOf(key);
+  if (index === null || index.hasFarCopies) return log.storage.history(key);
+  const count = countEarlier(history, upTo + 1);
+  // The next put or delete has overwritten the due writes, unless it is a retry, or is replaced and only waits for its batch.
+  const isOverwriter = (write: Write<Op>, at: number): boolean =>
+    log.rules.machine.isBlind(write.operation) &&
+    log.seen.includes(write) &&
+    log.histories.takesEffect(key, at) &&
+    (write.part !== true || index.clients.get(write.client).last === write.acceptTime);
+  let next = count;
+  for (let write = history.at(next); write !== undefined; write = history.at(++next)) {
+    if (write.acceptTime > index.lastBlind || isOverwriter(write, next)) break;
   }
-  if (isPrefix) log.remove(key, 0, due.length);
-  else for (const write of due) log.drop(write);
-  // A delete that was the base only for the sake of these late writes returns to the archive.
-  if (base !== before || (isDelete && base === stored)) log.setCompacted(key, base);
+  const end = Math.max(next + 1, countEarlier(history, index.lastAffecting(history.slice(0, count)) + 1));
+  return end < history.length ? history.slice(0, end) : log.storage.history(key);
 }
 
 /** The writes on one key that one step compacts. */

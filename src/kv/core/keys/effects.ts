@@ -1,6 +1,7 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
 import { withdrawalsIn, yieldsToCopy } from '../editions/resubmitted.js';
+import type { History } from '../model/history.js';
 import { isWithinRetries, type KeyRules } from '../model/key-rules.js';
 import type { Write } from '../model/write.js';
 import { isOverrulable, isOverruled, madeOf, overrules } from './overruling.js';
@@ -119,17 +120,13 @@ export function isSuperseded<Op, Value>(
 }
 
 /** False if the write at `position` is certainly not overruled. */
-export function mayBeOverruled<Op, Value>(
-  history: readonly Write<Op>[],
-  position: number,
-  rules: KeyRules<Op, Value>,
-): boolean {
-  return mayBeOverruledAfter(history, position, history[position] as Write<Op>, rules);
+export function mayBeOverruled<Op, Value>(history: History<Op>, position: number, rules: KeyRules<Op, Value>): boolean {
+  return mayBeOverruledAfter(history, position, history.at(position) as Write<Op>, rules);
 }
 
 /** Like `mayBeOverruled`, for a write that follows the first `count` writes of the history, and need not be in it. */
 export function mayBeOverruledAfter<Op, Value>(
-  history: readonly Write<Op>[],
+  history: History<Op>,
   count: number,
   write: Write<Op>,
   { machine }: KeyRules<Op, Value>,
@@ -137,8 +134,8 @@ export function mayBeOverruledAfter<Op, Value>(
   if (!isOverrulable(write, machine)) return false;
   if (isOverruled(write, machine)) return true;
   const made = madeOf(write);
-  for (let at = count - 1; at >= 0 && (history[at] as Write<Op>).acceptTime > made; at--) {
-    const earlier = history[at] as Write<Op>;
+  for (let at = count - 1; at >= 0 && (history.at(at) as Write<Op>).acceptTime > made; at--) {
+    const earlier = history.at(at) as Write<Op>;
     if (overrules(earlier, write) && machine.isBlind(earlier.operation)) return true;
   }
   return false;

@@ -118,7 +118,7 @@ export function startAt<Op, Value>(
 }
 
 /** The fast path for a key with one effective write. */
-function foldAlone<Op, Value>(write: Write<Op>, { machine }: KeyRules<Op, Value>): ValueUnder<Op, Value> {
+export function foldAlone<Op, Value>(write: Write<Op>, { machine }: KeyRules<Op, Value>): ValueUnder<Op, Value> {
   const folding = machine.begin(undefined);
   folding.apply(write.operation, write.acceptTime);
   const { lacks, expires } = folding;

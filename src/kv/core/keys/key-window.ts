@@ -1,4 +1,5 @@
 import { isVoid } from '../editions/resubmitted.js';
+import type { History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { marked, type Write } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
@@ -6,14 +7,14 @@ import type { ValueUnder } from './key-history.js';
 import type { LongHistories } from './long-histories.js';
 import { needsReplay } from './trail.js';
 
-/** A history with fewer writes than this is always used whole. */
+/** A history with fewer writes than this is used whole for a page of its outcomes. */
 const LONG_MIN = 512;
 /** How many writes before and after the requested ones are searched for the bounds of a window. */
 const BESIDE_MAX = 4_096;
 
 /** The part of the write log that windows are taken from. */
 export interface WindowedLog<Op, Value> {
-  readonly storage: Pick<ReplicaStorage<Op>, 'history' | 'base'>;
+  readonly storage: Pick<ReplicaStorage<Op>, 'history' | 'view' | 'base'>;
   readonly rules: KeyRules<Op, Value>;
   readonly histories: LongHistories<Op, Value>;
 }
@@ -37,7 +38,7 @@ export function windowOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, fr
   const { storage, rules } = log;
   const history = storage.history(key);
   const whole = { base: storage.base(key), writes: history, start: 0, isSure: false };
-  if (!isDivisible(log, whole.base, history)) return whole;
+  if (history.length < LONG_MIN || !isDivisible(log, whole.base, history)) return whole;
   const takesEffect = log.histories.surelyTakesEffect(key);
   const isSure = (at: number): boolean => takesEffect(history[at] as Write<Op>);
   const isWall = (at: number): boolean => {
@@ -67,7 +68,8 @@ export function windowOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, fr
 
 /** The part of the history from `start` on, with the value before it; null if that does not decide its outcomes. */
 export function windowFrom<Op, Value>(log: WindowedLog<Op, Value>, key: string, start: number): KeyWindow<Op> | null {
-  const history = log.storage.history(key);
+  const history = log.storage.view(key);
+  if (log.histories.indexOf(key) === null) return null;
   const writes = history.slice(start);
   if (!isDivisible(log, log.storage.base(key), history) || !writes.every(log.histories.surelyTakesEffect(key)))
     return null;
@@ -76,14 +78,14 @@ export function windowFrom<Op, Value>(log: WindowedLog<Op, Value>, key: string, 
   return base === undefined || base === null ? null : { base, writes, start, isSure: true };
 }
 
-/** True if the history is long, and its writes apply in order to the base. */
+/** True if the writes of the history apply in order to the base. */
 function isDivisible<Op, Value>(
   { rules }: WindowedLog<Op, Value>,
   base: Write<Op> | null,
-  history: readonly Write<Op>[],
+  history: History<Op>,
 ): boolean {
-  const [first] = history;
-  if (first === undefined || history.length < LONG_MIN || rules.readings !== undefined) return false;
+  const first = history.at(0);
+  if (first === undefined || rules.readings !== undefined) return false;
   return (base === null || first.acceptTime > base.acceptTime) && !needsReplay(base, first, rules);
 }
 

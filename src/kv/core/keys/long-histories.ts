@@ -1,44 +1,48 @@
 import type { ClientId } from '../../../base/ids.js';
+import { LruCache } from '../../../base/lru-cache.js';
 import { withdrawsCopies } from '../editions/resubmitted.js';
+import { countEarlier, type History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { CORE_LIMITS, type CoreLimits } from '../model/limits.js';
-import { hasSameStamp, type Write } from '../model/write.js';
+import type { VersionVector } from '../model/version-vector.js';
+import { isMoved, type Write } from '../model/write.js';
 import type { KeyEntry, ReplicaStorage } from '../ports/storage.js';
-import { Effects, isSuperseded, mayBeOverruled, setsValue } from './effects.js';
-import { type Folded, type FoldPoint, foldHistory, KeyFold, startOf, type ValueUnder } from './key-history.js';
+import { isSuperseded, mayBeOverruled, setsValue } from './effects.js';
+import { HistoryIndex } from './history-index.js';
+import {
+  type Folded,
+  type FoldPoint,
+  foldAlone,
+  foldHistory,
+  KeyFold,
+  positionOf,
+  startOf,
+  type ValueUnder,
+  viewOf,
+} from './key-history.js';
 import { isOverrulable } from './overruling.js';
+import { type SavePoint, SavePoints } from './save-points.js';
 import { isIncluded, latestOf } from './summary.js';
-import { needsReplay } from './trail.js';
+import { needsReplay, unfold } from './trail.js';
 
-/** The estimated overhead of each write and each save point, in bytes. */
-const WRITE_BYTES = 100;
-const SAVE_POINT_BYTES = 200;
+/** The memory of a save point without its value and its last write's operation, and of each origin in it, in bytes. */
+const SAVE_POINT_BYTES = 1_024;
+const ORIGIN_BYTES = 64;
 
 /** The maximum size of a cached value that depends on several writes. */
 const FOLDED_BYTES_MAX = 4_096;
 
-/** The value before the write at `position`. */
-interface SavePoint<Op, Value> {
-  readonly position: number;
-  readonly point: FoldPoint<Op, Value>;
-  readonly bytes: number;
-}
+const NOTHING: readonly never[] = [];
 
-/** An index of one long history. */
-interface HistoryIndex<Op, Value> {
-  /** By client and client time: the writes of that name, in order. */
-  readonly names: Map<ClientId, Map<number, readonly Write<Op>[]>>;
-  /** By client, the highest client time that it ever had here. */
-  readonly highest: Map<ClientId, number>;
-  /** By client, its last write; null once its client times have not ascended with its stamps. */
-  readonly lasts: Map<ClientId, Write<Op> | null>;
-  /** The number of blind writes. */
-  blinds: number;
-  writes: number;
-  /** Ascending by position. */
-  savePoints: SavePoint<Op, Value>[];
-  /** The value at the last position read before the end. Callers usually ask for a later position next. */
-  asked: SavePoint<Op, Value> | null;
+type Source<Op> = Pick<ReplicaStorage<Op>, 'history' | 'view' | 'base'>;
+
+/** The cached knowledge of one long history. */
+interface Cached<Op, Value> {
+  readonly index: HistoryIndex<Op, Value>;
+  savePoints: SavePoints<Op, Value>;
+  /** True if all writes can simply be applied to the base; null until that is next needed. */
+  followsBase: boolean | null;
+  /** The size that the cache has recorded. */
   bytes: number;
 }
 
@@ -47,25 +51,24 @@ interface HistoryIndex<Op, Value> {
  * values at a few positions, denser towards the end. So a read replays only the writes after the nearest save point.
  */
 export class LongHistories<Op, Value> {
-  readonly #storage: Pick<ReplicaStorage<Op>, 'history' | 'base'>;
+  readonly #storage: Source<Op>;
   readonly #rules: KeyRules<Op, Value>;
   readonly #limits: CoreLimits;
   readonly #longMin: number;
-  /** Least recently used first. */
-  readonly #indexes = new Map<string, HistoryIndex<Op, Value>>();
-  #bytes = 0;
+  readonly #cache: LruCache<string, Cached<Op, Value>>;
   /** Cached values that depend on several writes, since keys are read more often than written. */
   readonly #folded = new Map<string, Folded<Op, Value>>();
 
-  constructor(storage: Pick<ReplicaStorage<Op>, 'history' | 'base'>, rules: KeyRules<Op, Value>) {
+  constructor(storage: Source<Op>, rules: KeyRules<Op, Value>) {
     this.#storage = storage;
     this.#rules = rules;
     this.#limits = rules.limits ?? CORE_LIMITS;
     this.#longMin = this.#limits.longWritesMin;
+    this.#cache = new LruCache(this.#limits.longBytesMax);
   }
 
   read(key: string): ValueUnder<Op, Value> {
-    return this.cachedValueOf(key) ?? this.#noted(key, this.readBefore(key, this.#storage.history(key).length));
+    return this.cachedValueOf(key) ?? this.#noted(key, this.readBefore(key, this.#storage.view(key).length));
   }
 
   /** The value of the key before the write at position `end`. */
@@ -76,9 +79,9 @@ export class LongHistories<Op, Value> {
   }
 
   /** Like `read`, for a caller that has the key's base and history. */
-  readEntry(key: string, { base, history }: KeyEntry<Op>): ValueUnder<Op, Value> {
-    if (history.length >= this.#longMin) return this.read(key);
-    return this.cachedValueOf(key) ?? this.#noted(key, foldHistory(base, history, this.#rules));
+  readEntry(key: string, entry: KeyEntry<Op>): ValueUnder<Op, Value> {
+    if (viewOf(entry).length >= this.#longMin) return this.read(key);
+    return this.cachedValueOf(key) ?? this.#noted(key, foldHistory(entry.base, entry.history, this.#rules));
   }
 
   /** The cached value of the key; undefined if there is none. */
@@ -104,8 +107,8 @@ export class LongHistories<Op, Value> {
   ): { readonly writes: readonly Write<Op>[]; readonly isPast: boolean } {
     const cached = this.#of(key);
     if (cached !== null) {
-      const writes = cached.names.get(client)?.get(clientTime) ?? [];
-      return { writes, isPast: (cached.highest.get(client) ?? 0) > clientTime };
+      const { index } = cached;
+      return { writes: index.named(client, clientTime), isPast: index.clients.get(client).highest > clientTime };
     }
     let writes: readonly Write<Op>[] = [];
     let isPast = false;
@@ -119,11 +122,10 @@ export class LongHistories<Op, Value> {
 
   /** True if the write at `position` of the key's history takes effect. */
   takesEffect(key: string, position: number): boolean {
-    const history = this.#storage.history(key);
     const cached = this.#of(key);
     return cached === null
-      ? !isSuperseded(history, position, this.#rules)
-      : this.#takesEffect(history, position, cached);
+      ? !isSuperseded(this.#storage.history(key), position, this.#rules)
+      : this.#takesEffect(this.#storage.view(key), position, cached.index);
   }
 
   /**
@@ -133,251 +135,231 @@ export class LongHistories<Op, Value> {
   surelyTakesEffect(key: string): (write: Write<Op>) => boolean {
     const cached = this.#of(key);
     if (cached === null) return () => false;
-    const { names, highest } = cached;
+    const { index } = cached;
     return (write) => {
       const { client, clientTime, operation } = write;
       if (isOverrulable(write, this.#rules.machine)) return false;
-      if (names.get(client)?.get(clientTime)?.length !== 1) return false;
-      return !this.#rules.machine.isBlind(operation) || clientTime >= (highest.get(client) ?? 0);
+      if (!index.isOnlyCopy(write)) return false;
+      return !this.#rules.machine.isBlind(operation) || clientTime >= index.clients.get(client).highest;
     };
   }
 
   /** False if the index shows that no write on the key is blind. */
   mayHaveBlind(key: string): boolean {
-    return this.#indexes.get(key)?.blinds !== 0;
+    return this.#cache.peek(key)?.index.blinds !== 0;
   }
 
-  /** The accept time of the client's first write on the key; 0 if only a full scan could find it. */
-  firstOf({ key, client }: Write<Op>): number {
-    const times = this.#indexes.get(key)?.names.get(client);
-    if (times === undefined || times.size > this.#limits.clientTimesMax) return 0;
-    return Math.min(...[...times.values()].flatMap((copies) => copies.map(({ acceptTime }) => acceptTime)));
+  /** The index of the key's history; null if that is short. */
+  indexOf(key: string): HistoryIndex<Op, Value> | null {
+    return this.#of(key)?.index ?? null;
+  }
+
+  /** The writes of the key's history that `vector` does not cover. */
+  beyond(key: string, history: History<Op>, vector: VersionVector): readonly Write<Op>[] {
+    let from = 0;
+    if (history.length >= this.#longMin) {
+      const missing = vector.missing((this.indexOf(key) as HistoryIndex<Op, Value>).latest);
+      if (missing === null) return NOTHING;
+      from = countEarlier(history, Math.min(...Array.from(missing.entries(), ([origin]) => vector.get(origin))));
+    }
+    while (from < history.length && vector.includes(history.at(from) as Write<Op>)) from += 1;
+    return from === history.length ? NOTHING : history.slice(from).filter((write) => !vector.includes(write));
+  }
+
+  /** A put or delete of the history replaces no write before this accept time. Its own, if it replaces none. */
+  replacesFrom({ key, client, acceptTime, spares = 0 }: Write<Op>): number {
+    const own = this.indexOf(key)?.clients.get(client);
+    if (own === undefined || own.count > this.#limits.clientTimesMax) return spares;
+    if (own.count === 1) return acceptTime;
+    const history = this.#storage.view(key);
+    for (let at = countEarlier(history, own.last + 1) - 1, left = own.count; at >= 0; at--) {
+      const other = history.at(at) as Write<Op>;
+      if (other.acceptTime <= spares) break;
+      if (other.client === client) left -= 1;
+      const isInput = other.acceptTime < acceptTime && !this.#rules.machine.isBlind(other.operation);
+      if (left === 0 || isInput) return other.acceptTime;
+    }
+    return spares;
   }
 
   inserted(write: Write<Op>, position: number): void {
-    if (this.#folded.size > 0) this.#folded.delete(write.key);
-    // The lookup dominates the cost here, and the cache is usually empty.
-    if (this.#indexes.size === 0) return;
-    const cached = this.#indexes.get(write.key);
+    const cached = this.#changed(write, position);
     if (cached === undefined) return;
-    this.#name(cached, write, false);
-    this.#weigh(cached, WRITE_BYTES);
-    this.#forgetSavePoints(cached, withdrawsCopies(write) ? 0 : position);
+    cached.index.inserted(write, position);
+    if (cached.followsBase === true && needsReplay(this.#storage.base(write.key), write, this.#rules))
+      cached.followsBase = null;
+    this.#weigh(write.key, cached);
   }
 
   removed(write: Write<Op>, position: number): void {
-    this.#folded.delete(write.key);
-    const cached = this.#indexes.get(write.key);
+    const cached = this.#changed(write, position);
     if (cached === undefined) return;
-    const times = cached.names.get(write.client);
-    const left = times?.get(write.clientTime)?.filter((other) => !hasSameStamp(other, write)) ?? [];
-    if (left.length > 0) times?.set(write.clientTime, left);
-    else times?.delete(write.clientTime);
-    cached.writes -= 1;
-    if (this.#rules.machine.isBlind(write.operation)) cached.blinds -= 1;
-    this.#weigh(cached, -WRITE_BYTES);
-    this.#forgetSavePoints(cached, withdrawsCopies(write) ? 0 : position);
-    if (cached.writes === 0) this.#drop(write.key, cached);
+    cached.index.removed(write);
+    if (2 * this.#storage.view(write.key).length < this.#longMin) this.#cache.delete(write.key);
+    else this.#weigh(write.key, cached);
+  }
+
+  /** Notes that the write at `position` was replaced by one with the same stamp. */
+  exchanged(former: Write<Op>, write: Write<Op>, position: number): void {
+    this.#changed(write, position)?.index.exchanged(former, write);
+    // Only a faulty or copied peer sends another operation under a known stamp.
+    if (former.client !== write.client || former.clientTime !== write.clientTime) this.#cache.delete(write.key);
   }
 
   /** Notes that the base of the key was replaced. */
   based(key: string): void {
-    this.#folded.delete(key);
-    const cached = this.#indexes.get(key);
     // Also forget the value before the first write.
-    if (cached !== undefined) this.#forgetSavePoints(cached, -1);
+    this.#invalidate(key, -1);
   }
 
   /** Invalidates the result of the write at `position`, which reads other keys. */
   rerun(key: string, position: number): void {
-    this.#folded.delete(key);
-    const cached = this.#indexes.get(key);
-    if (cached !== undefined) this.#forgetSavePoints(cached, position);
+    this.#invalidate(key, position);
   }
 
-  #of(key: string): HistoryIndex<Op, Value> | null {
-    let cached = this.#indexes.get(key);
+  /**
+   * Runs `compact`, which moves the first `count` writes into the base and leaves the others as they are. The values after
+   * them stay valid, or a busy counter would be replayed whole after each step of compaction.
+   */
+  compacting(key: string, count: number, compact: () => void): void {
+    const cached = this.#cache.peek(key);
+    if (cached === undefined || this.#rules.readings !== undefined || !this.#followsBase(key, cached)) return compact();
+    const rest = cached.savePoints.without(count);
+    compact();
+    cached.savePoints = rest;
+    this.#weigh(key, cached);
+  }
+
+  #changed(write: Write<Op>, position: number): Cached<Op, Value> | undefined {
+    return this.#invalidate(write.key, withdrawsCopies(write) ? 0 : position);
+  }
+
+  /** Forgets the values after `position`. */
+  #invalidate(key: string, position: number): Cached<Op, Value> | undefined {
+    if (this.#folded.size > 0) this.#folded.delete(key);
+    const cached = this.#cache.peek(key);
+    cached?.savePoints.forget(position);
+    if (cached !== undefined && position <= 0) cached.followsBase = null;
+    return cached;
+  }
+
+  #of(key: string): Cached<Op, Value> | null {
+    let cached = this.#cache.get(key);
     if (cached === undefined) {
-      const history = this.#storage.history(key);
-      if (history.length < this.#longMin || history.length * WRITE_BYTES > this.#limits.longBytesMax) return null;
-      cached = {
-        names: new Map(),
-        highest: new Map(),
-        lasts: new Map(),
-        blinds: 0,
-        writes: 0,
-        savePoints: [],
-        asked: null,
-        bytes: 0,
-      };
-      for (const write of history) this.#name(cached, write, true);
-      this.#weigh(cached, history.length * WRITE_BYTES);
-    } else {
-      this.#indexes.delete(key);
-    }
-    this.#indexes.set(key, cached);
-    for (const [other, least] of this.#indexes) {
-      if (this.#bytes <= this.#limits.longBytesMax || other === key) break;
-      this.#drop(other, least);
+      if (this.#storage.view(key).length < this.#longMin) return null;
+      const index = new HistoryIndex(() => this.#storage.view(key), this.#rules);
+      cached = { index, savePoints: new SavePoints(this.#limits.savePointGap), followsBase: null, bytes: 0 };
+      this.#cache.set(key, cached, 0);
+      this.#weigh(key, cached);
     }
     return cached;
   }
 
-  /** Adds the write to the index. `isLast` is true if it follows all indexed writes. */
-  #name(cached: HistoryIndex<Op, Value>, write: Write<Op>, isLast: boolean): void {
-    const { client, clientTime } = write;
-    let times = cached.names.get(client);
-    if (times === undefined) {
-      times = new Map();
-      cached.names.set(client, times);
-    }
-    const copies = times.get(clientTime);
-    // Several writes have one name only if the operation was sent again.
-    if (copies === undefined) times.set(clientTime, [write]);
-    else times.set(clientTime, isLast ? [...copies, write] : this.#inOrder(write.key, [...copies, write]));
-    cached.highest.set(client, Math.max(cached.highest.get(client) ?? 0, clientTime));
-    const last = cached.lasts.get(client);
-    const ascends =
-      last === undefined || (last !== null && last.clientTime < clientTime && this.#rules.order(last, write) < 0);
-    cached.lasts.set(client, ascends ? write : null);
-    cached.writes += 1;
-    if (this.#rules.machine.isBlind(write.operation)) cached.blinds += 1;
-  }
-
-  /** Sorts the copies by the history, which has them all by now. */
-  #inOrder(key: string, copies: readonly Write<Op>[]): readonly Write<Op>[] {
-    return this.#storage.history(key).filter((write) => copies.some((copy) => hasSameStamp(copy, write)));
-  }
-
-  #read(key: string, cached: HistoryIndex<Op, Value>, end: number): ValueUnder<Op, Value> {
-    const history = this.#storage.history(key);
-    const { asked } = cached;
-    const nearest = cached.savePoints.findLast(({ position }) => position <= end) ?? null;
-    const isNearer = asked !== null && asked.position <= end && asked.position > (nearest?.position ?? -1);
-    const savePoint = isNearer ? asked : nearest;
+  #read(key: string, cached: Cached<Op, Value>, end: number): ValueUnder<Op, Value> {
+    const { index, savePoints } = cached;
+    const base = this.#storage.base(key);
+    if (!this.#followsBase(key, cached) && this.#reopensBase(key, index, end))
+      return foldHistory(base, this.#storage.history(key), this.#rules, end);
+    const history = this.#storage.view(key);
+    const savePoint = savePoints.nearest(end);
     let from = savePoint?.position ?? 0;
     let point = savePoint?.point ?? null;
-    const base = this.#storage.base(key);
-    // The save points do not reflect a replay of the trail.
-    if (needsReplay(base, history[0], this.#rules)) return foldHistory(base, history, this.#rules, end);
-    for (let at = 0; base !== null && cached.blinds > 0 && at < end; at++) {
-      const write = history[at] as Write<Op>;
-      if (this.#rules.order(write, latestOf(base, this.#rules.order)) > 0) break;
-      // A late put or delete is merged with the base, which the save points do not reflect.
-      if (setsValue(write, this.#rules)) return foldHistory(base, history, this.#rules, end);
-    }
-    if (point === null && base !== null) point = startOf(base, this.#rules);
-    const start = cached.blinds === 0 ? -1 : this.#lastBlind(history, from, end, cached);
+    const start = index.blinds === 0 ? -1 : this.#lastBlind(history, from, end, index);
     if (start >= 0) {
-      point = startOf(history[start] as Write<Op>, this.#rules);
+      const blind = history.at(start) as Write<Op>;
+      if (start === end - 1 && blind.summary === undefined) return foldAlone(blind, this.#rules);
+      point = startOf(blind, this.#rules);
       from = start + 1;
     }
+    if (point === null && base !== null) point = startOf(base, this.#rules);
     const fold = new KeyFold(point, this.#rules);
-    const { savePointGap } = this.#limits;
-    const positions = savePointPositions(from, end, savePointGap);
+    const positions = savePoints.wanted(from, end);
     for (let i = from; i < end; i++) {
       if (positions.at(-1) === i) {
         positions.pop();
-        if (fold.lacks === null) this.#savePoint(cached, i, fold.point());
+        if (fold.lacks === null) savePoints.add(this.#savePointAt(i, fold.point()));
       }
-      const write = history[i] as Write<Op>;
+      const write = history.at(i) as Write<Op>;
       if (write.valueDropped === true || isIncluded(base, write, this.#rules)) continue;
-      if (this.#takesEffect(history, i, cached)) fold.take(write);
+      if (this.#takesEffect(history, i, index)) fold.take(write);
     }
-    if (end - from >= savePointGap && fold.lacks === null) this.#savePoint(cached, end, fold.point());
-    if (end < history.length && fold.lacks === null) this.#setAsked(cached, this.#savePointAt(end, fold.point()));
+    if (fold.lacks === null) {
+      if (end - from >= this.#limits.savePointGap) savePoints.add(this.#savePointAt(end, fold.point()));
+      if (end < history.length) savePoints.asked = this.#savePointAt(end, fold.point());
+    }
+    this.#weigh(key, cached);
     return fold.folded();
   }
 
-  /** The position of the last blind write that takes effect, from `from` on and before `end`; -1 if there is none. */
-  #lastBlind(history: readonly Write<Op>[], from: number, end: number, cached: HistoryIndex<Op, Value>): number {
-    for (let i = end - 1; i >= from; i--) {
-      if (setsValue(history[i] as Write<Op>, this.#rules) && this.#takesEffect(history, i, cached)) return i;
-    }
-    return -1;
+  #followsBase(key: string, cached: Cached<Op, Value>): boolean {
+    cached.followsBase ??= this.#isAfterBase(key, cached.index);
+    return cached.followsBase;
   }
 
-  /** Gives the result of `isSuperseded`, which is called only if the write's name does not decide it. */
-  #takesEffect(history: readonly Write<Op>[], position: number, cached: HistoryIndex<Op, Value>): boolean {
-    const write = history[position] as Write<Op>;
-    const copies = cached.names.get(write.client)?.get(write.clientTime) ?? [];
-    const { isBlind } = this.#rules.machine;
-    if (isBlind(write.operation)) {
-      const isLast = copies.length === 1 && write.clientTime >= (cached.highest.get(write.client) ?? 0);
-      const yieldsToNone = isLast || cached.lasts.get(write.client) !== null;
-      if (yieldsToNone && !mayBeOverruled(history, position, this.#rules)) return true;
-      return !isSuperseded(history, position, this.#rules);
-    }
-    if (copies.length === 1) return true;
-    // Only copies with its name can keep this one from taking effect. A blind copy may itself yield to other writes.
-    if (copies.some(({ operation }) => isBlind(operation))) return !isSuperseded(history, position, this.#rules);
-    const effects = new Effects(copies, this.#rules);
-    for (const copy of copies) {
-      const isEffective = effects.take(copy);
-      if (hasSameStamp(copy, write)) return isEffective;
+  /** True if no write of the history precedes or repeats one that is compacted. */
+  #isAfterBase(key: string, index: HistoryIndex<Op, Value>): boolean {
+    const rules = this.#rules;
+    const base = this.#storage.base(key);
+    if (base === null) return true;
+    const first = this.#storage.view(key).at(0) as Write<Op>;
+    if (rules.order(first, latestOf(base, rules.order)) <= 0) return false;
+    if (!needsReplay(base, first, rules)) return true;
+    // The log of a busy set or document always begins within a retry window of its trail.
+    const { summary } = base;
+    if (summary?.trail === undefined || base.valueDropped === true || first.acceptTime <= summary.trail.upTo)
+      return false;
+    if (index.hasFarCopies || summary.shares.some(isMoved)) return false;
+    return unfold(base, rules).writes.every(({ client, clientTime }) => index.named(client, clientTime).length === 0);
+  }
+
+  /** True if a write before `end` changes the base in a way that the save points do not reflect. */
+  #reopensBase(key: string, index: HistoryIndex<Op, Value>, end: number): boolean {
+    const base = this.#storage.base(key) as Write<Op>;
+    const history = this.#storage.view(key);
+    if (needsReplay(base, history.at(0), this.#rules)) return true;
+    for (let at = 0; index.blinds > 0 && at < end; at++) {
+      const write = history.at(at) as Write<Op>;
+      if (this.#rules.order(write, latestOf(base, this.#rules.order)) > 0) break;
+      // A late put or delete is merged with the base.
+      if (setsValue(write, this.#rules)) return true;
     }
     return false;
   }
 
-  #savePoint(cached: HistoryIndex<Op, Value>, position: number, point: FoldPoint<Op, Value>): void {
-    const after = cached.savePoints.filter((savePoint) => savePoint.position > position);
-    const savePoints = [
-      ...cached.savePoints.filter((savePoint) => savePoint.position < position),
-      this.#savePointAt(position, point),
-      ...after,
-    ];
-    // The gaps between save points grow with the distance from the end.
-    const spaced: SavePoint<Op, Value>[] = [];
-    let gap = 0;
-    for (const savePoint of savePoints.reverse()) {
-      const last = spaced.at(-1);
-      if (last !== undefined && last.position - savePoint.position < gap) continue;
-      if (last !== undefined) gap = gap === 0 ? this.#limits.savePointGap : 2 * gap;
-      spaced.push(savePoint);
+  /** The position of the last blind write that takes effect, from `from` on and before `end`; -1 if there is none. */
+  #lastBlind(history: History<Op>, from: number, end: number, index: HistoryIndex<Op, Value>): number {
+    for (let i = end - 1; i >= from; i--) {
+      if (setsValue(history.at(i) as Write<Op>, this.#rules) && this.#takesEffect(history, i, index)) return i;
     }
-    this.#setSavePoints(cached, spaced.reverse());
+    return -1;
+  }
+
+  /** Gives the result of `isSuperseded`, which is called only with the writes that may decide it. */
+  #takesEffect(history: History<Op>, position: number, index: HistoryIndex<Op, Value>): boolean {
+    const rules = this.#rules;
+    const write = history.at(position) as Write<Op>;
+    const { key, client, clientTime } = write;
+    if (mayBeOverruled(history, position, rules)) return !isSuperseded(this.#storage.history(key), position, rules);
+    const { isInOrder, highest } = index.clients.get(client);
+    if (isInOrder) return true;
+    const isBlind = ({ operation }: Write<Op>): boolean => rules.machine.isBlind(operation);
+    if (index.isOnlyCopy(write) && (!isBlind(write) || clientTime >= highest)) return true;
+    // Only copies with its name can keep an operation from taking effect. A blind copy may itself yield to other writes.
+    const copies = index.named(client, clientTime);
+    const own = copies.some(isBlind) ? index.writesOf(client) : copies;
+    return !isSuperseded(own, positionOf(own, write, rules.order), rules);
   }
 
   #savePointAt(position: number, point: FoldPoint<Op, Value>): SavePoint<Op, Value> {
-    const bytes = SAVE_POINT_BYTES + (point.value === undefined ? 0 : this.#rules.machine.sizeOfValue(point.value));
-    return { position, point, bytes };
+    const { machine } = this.#rules;
+    const { value, last, basis } = point;
+    const held = (value === undefined ? 0 : machine.sizeOfValue(value)) + (last ? machine.sizeOf(last.operation) : 0);
+    return { position, point, bytes: SAVE_POINT_BYTES + ORIGIN_BYTES * basis.size + held };
   }
 
-  /** Forgets the save points after `position`. */
-  #forgetSavePoints(cached: HistoryIndex<Op, Value>, position: number): void {
-    if (cached.asked !== null && cached.asked.position > position) this.#setAsked(cached, null);
-    if (cached.savePoints.length === 0 || (cached.savePoints.at(-1)?.position ?? 0) <= position) return;
-    this.#setSavePoints(
-      cached,
-      cached.savePoints.filter((savePoint) => savePoint.position <= position),
-    );
+  #weigh(key: string, cached: Cached<Op, Value>): void {
+    const bytes = key.length + cached.index.bytes + cached.savePoints.bytes;
+    if (bytes !== cached.bytes) this.#cache.resize(key, bytes);
+    cached.bytes = bytes;
   }
-
-  #setSavePoints(cached: HistoryIndex<Op, Value>, savePoints: SavePoint<Op, Value>[]): void {
-    const bytesOf = (of: readonly SavePoint<Op, Value>[]): number => of.reduce((sum, { bytes }) => sum + bytes, 0);
-    this.#weigh(cached, bytesOf(savePoints) - bytesOf(cached.savePoints));
-    cached.savePoints = savePoints;
-  }
-
-  #setAsked(cached: HistoryIndex<Op, Value>, asked: SavePoint<Op, Value> | null): void {
-    this.#weigh(cached, (asked?.bytes ?? 0) - (cached.asked?.bytes ?? 0));
-    cached.asked = asked;
-  }
-
-  #weigh(cached: HistoryIndex<Op, Value>, bytes: number): void {
-    cached.bytes += bytes;
-    this.#bytes += bytes;
-  }
-
-  #drop(key: string, cached: HistoryIndex<Op, Value>): void {
-    this.#indexes.delete(key);
-    this.#bytes -= cached.bytes;
-  }
-}
-
-/** The positions of the save points in `[from, length)`, descending. The gaps start at `savePointGap` and double. */
-function savePointPositions(from: number, length: number, savePointGap: number): number[] {
-  const positions: number[] = [];
-  for (let gap = savePointGap, at = length - gap; at > from; gap *= 2, at -= gap) positions.push(at);
-  return positions;
 }

@@ -1,5 +1,6 @@
 import type { ClientId } from '../../../base/ids.js';
 import { isInCausalOrder } from '../editions/resubmitted.js';
+import type { History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { CORE_LIMITS } from '../model/limits.js';
 import type { VersionVector } from '../model/version-vector.js';
@@ -27,7 +28,7 @@ export interface Holdings {
 }
 
 /** True if the log has pruned the write with this stamp. Whoever receives its claims then also receives the replacement. */
-export function isPruned<Op>(stamp: AcceptStamp, history: readonly Write<Op>[], log: Holdings): boolean {
+export function isPruned<Op>(stamp: AcceptStamp, history: History<Op>, log: Holdings): boolean {
   if (writeAt(history, stamp, log.order) !== undefined) return false;
   return log.seen.includes(stamp) && !log.baseVector.includes(stamp);
 }
@@ -36,7 +37,7 @@ export function isPruned<Op>(stamp: AcceptStamp, history: readonly Write<Op>[], 
  * True if `later` replaces the write, and says all that it says about other writes. A client that has moved may overwrite its
  * write at a replica that lacks it. That write is then the only evidence that its predecessor was overwritten knowingly.
  */
-function standsInFor<Op>(later: Write<Op>, write: Write<Op>, history: readonly Write<Op>[], log: Holdings): boolean {
+function standsInFor<Op>(later: Write<Op>, write: Write<Op>, history: History<Op>, log: Holdings): boolean {
   return (
     covers(later, write, log.order) && namesLacking(later, write, log.order).every((it) => isPruned(it, history, log))
   );
@@ -74,7 +75,7 @@ interface OwnSuccessors<Op> {
  * batch part that was replaced earlier is not returned again.
  */
 export function replacedSince<Op, Value>(
-  history: readonly Write<Op>[],
+  history: History<Op>,
   from: number,
   log: Holdings,
   { machine, readings }: KeyRules<Op, Value>,
@@ -82,7 +83,7 @@ export function replacedSince<Op, Value>(
 ): { readonly positions: readonly number[]; readonly unclaimed: number | null } {
   if (readings !== undefined) return { positions: [], unclaimed: null };
   const { seen, order } = log;
-  const [only] = history;
+  const only = history.at(-1);
   if (only === undefined || history.length === 1) {
     const isNew = only !== undefined && only.acceptTime >= from && !seen.includes(only);
     return { positions: [], unclaimed: isNew ? only.acceptTime : null };
@@ -91,7 +92,7 @@ export function replacedSince<Op, Value>(
   const covered: { readonly at: number; readonly by: Write<Op> }[] = [];
   let unclaimed: number | null = null;
   for (let at = history.length - 1; at >= 0; at--) {
-    const write = history[at] as Write<Op>;
+    const write = history.at(at) as Write<Op>;
     const isAdded = write.acceptTime >= from;
     const isClaimed = (): boolean => seen.includes(write);
     if (isAdded && !isClaimed()) unclaimed = write.acceptTime;
@@ -118,28 +119,28 @@ export function replacedSince<Op, Value>(
     }
   }
   // A name is not needed once its write is pruned, so the earliest writes are decided first.
-  const pruned = new Set<Write<Op>>();
+  const pruned = new Set<number>();
   const isGone = (stamp: AcceptStamp): boolean => {
-    const there = writeAt(history, stamp, order);
-    return there === undefined ? isPruned(stamp, history, log) : pruned.has(there);
+    const isThere = writeAt(history, stamp, order) !== undefined;
+    return isThere ? pruned.has(positionOf(history, stamp, order)) : isPruned(stamp, history, log);
   };
   const positions: number[] = [];
   for (const { at, by } of covered.reverse()) {
-    const write = history[at] as Write<Op>;
+    const write = history.at(at) as Write<Op>;
     if (!namesLacking(by, write, order).every(isGone)) continue;
     positions.push(at);
     // A part of a batch may have to stay with the others.
-    if (write.part !== true && seen.includes(write)) pruned.add(write);
+    if (write.part !== true && seen.includes(write)) pruned.add(at);
   }
   return { positions: positions.reverse(), unclaimed };
 }
 
 /** A test of whether a later write of a history makes an earlier one unnecessary. */
-type StandsIn<Op> = (later: Write<Op>, write: Write<Op>, history: readonly Write<Op>[], log: Holdings) => boolean;
+type StandsIn<Op> = (later: Write<Op>, write: Write<Op>, history: History<Op>, log: Holdings) => boolean;
 
 /** The part of the log that pruning reads. */
 interface PrunedLog<Op, Value> extends Holdings {
-  readonly storage: Pick<ReplicaStorage<Op>, 'run' | 'history'>;
+  readonly storage: Pick<ReplicaStorage<Op>, 'run' | 'view'>;
   readonly rules: KeyRules<Op, Value>;
 }
 
@@ -147,14 +148,14 @@ interface PrunedLog<Op, Value> extends Holdings {
 function isReplaced<Op, Value>(
   log: PrunedLog<Op, Value>,
   write: Write<Op>,
-  history: readonly Write<Op>[],
+  history: History<Op>,
   after: number,
   standsIn: StandsIn<Op> = standsInFor,
 ): boolean {
   const { machine, readings } = log.rules;
   if (readings !== undefined || !machine.isBlind(write.operation) || machine.isTotal(write.operation)) return false;
   for (let at = after; at < history.length; at++) {
-    const later = history[at] as Write<Op>;
+    const later = history.at(at) as Write<Op>;
     if (!machine.isBlind(later.operation)) return false;
     if (standsIn(later, write, history, log) && log.seen.includes(later)) return true;
   }
@@ -164,7 +165,7 @@ function isReplaced<Op, Value>(
 /** True if `write` need not be inserted. A batch part is always kept, since other parts may follow. */
 export function isPrunedOnArrival<Op, Value>(
   log: PrunedLog<Op, Value>,
-  history: readonly Write<Op>[],
+  history: History<Op>,
   position: number,
   write: Write<Op>,
 ): boolean {
@@ -181,7 +182,7 @@ export function replacedBatch<Op, Value>(
   const run = log.storage.run(origin, acceptTime - 1, acceptTime);
   for (let next = run.next(); next.done !== true; next = run.next()) {
     const part = next.value;
-    const history = log.storage.history(part.key);
+    const history = log.storage.view(part.key);
     if (!isReplaced(log, part, history, positionOf(history, part, log.order) + 1, standsIn)) {
       run.return?.();
       return [];
@@ -194,7 +195,7 @@ export function replacedBatch<Op, Value>(
 /** True if the write's client has overwritten it, and its batch. The log then keeps it only to judge conflicts. */
 export function isEvidence<Op, Value>(log: PrunedLog<Op, Value>, write: Write<Op>): boolean {
   const isOwn: StandsIn<Op> = (later, it) => later.client === it.client && it.clientTime < reachOf(later);
-  const history = log.storage.history(write.key);
+  const history = log.storage.view(write.key);
   if (!isReplaced(log, write, history, positionOf(history, write, log.order) + 1, isOwn)) return false;
   return write.part !== true || replacedBatch(log, write, isOwn).length > 0;
 }
@@ -208,42 +209,35 @@ export function isEvidence<Op, Value>(log: PrunedLog<Op, Value>, write: Write<Op
  * - v does not spare w, which it does if w is the input of an operation.
  */
 
-/** The search for values to drop ends after this many consecutive older writes without such a value. */
-const LIGHT_MAX = 32;
-/** The search also ends at an older write that is this far from the end of the history. */
-const EXAMINED_MAX = 1_024;
+/** True for a put whose value is dropped once it is overwritten. */
+export function hasLargeValue<Op, Value>(write: Write<Op>, rules: KeyRules<Op, Value>): boolean {
+  const { machine, limits = CORE_LIMITS } = rules;
+  const { operation, part } = write;
+  if (part === true || !setsValue(write, rules)) return false;
+  return machine.sizeOf(operation) > limits.keptBytesMax && !machine.isTotal(operation);
+}
 
 /** The positions, descending, of the writes whose values can be dropped because of new writes at or after `from`. */
 export function overwrittenSince<Op, Value>(
-  history: readonly Write<Op>[],
+  history: History<Op>,
   from: number,
   seen: VersionVector,
   rules: KeyRules<Op, Value>,
 ): readonly number[] {
-  const { machine, order, limits = CORE_LIMITS } = rules;
-  const { keptBytesMax } = limits;
-  // Most histories are short, and have only small values.
-  if (history.length <= LIGHT_MAX && !history.some(({ operation }) => machine.sizeOf(operation) > keptBytesMax))
-    return NOTHING;
-  const positions: number[] = [];
-  /** The later puts and deletes that promise to follow an accept time. */
-  const later: Write<Op>[] = [];
-  let light = 0;
-  const least = Math.max(0, history.length - EXAMINED_MAX);
-  for (let at = history.length - 1; at >= 0; at--) {
-    const write = history[at] as Write<Op>;
-    const { origin, acceptTime, operation, part } = write;
-    const isOld = acceptTime < from;
-    if (isOld && (write.valueDropped === true || light > LIGHT_MAX || at < least || later.length === 0)) break;
-    if (!seen.covers(origin, acceptTime)) continue;
-    const isBlind = machine.isBlind(operation);
-    const isHeavy = part !== true && setsValue(write, rules) && machine.sizeOf(operation) > keptBytesMax;
-    if (isHeavy) light = 0;
-    else if (isOld) light += 1;
-    const overwrites = (it: Write<Op>): boolean =>
-      acceptTime <= (boundOf(it) ?? 0) && names(it, write, true, order) && sparedBy(it, order) < acceptTime;
-    if (isHeavy && !machine.isTotal(operation) && later.findLast(overwrites) !== undefined) positions.push(at);
-    if (isBlind && boundOf(write) !== undefined && isInCausalOrder(write)) later.push(write);
+  const { machine, order } = rules;
+  let positions: Set<number> | null = null;
+  for (let at = history.length - 1; at > 0; at--) {
+    const later = history.at(at) as Write<Op>;
+    if (later.acceptTime < from) break;
+    const bound = boundOf(later);
+    if (bound === undefined || !machine.isBlind(later.operation) || !isInCausalOrder(later)) continue;
+    for (const stamp of namesOf(later)) {
+      if (stamp.acceptTime > bound || stamp.acceptTime <= sparedBy(later, order)) continue;
+      const write = writeAt(history, stamp, order);
+      if (write === undefined || !hasLargeValue(write, rules) || order(write, later) >= 0) continue;
+      positions ??= new Set();
+      if (seen.includes(write) && seen.includes(later)) positions.add(positionOf(history, write, order));
+    }
   }
-  return positions;
+  return positions === null ? NOTHING : [...positions].sort((a, b) => b - a);
 }

@@ -1,6 +1,7 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
 import { isVoid } from '../editions/resubmitted.js';
+import { countEarlier, type History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { VersionVector } from '../model/version-vector.js';
 import {
@@ -16,7 +17,7 @@ import type { KeyEntry } from '../ports/storage.js';
 import { namedOperationsOf, names, namesOf, replaces, sparedBy } from './causality.js';
 import { positionOf } from './key-history.js';
 import { isOverrulable } from './overruling.js';
-import { type Holdings, isPruned } from './pruning.js';
+import { type Holdings, hasLargeValue, isPruned } from './pruning.js';
 import { stampsOf, summaryOf } from './summary.js';
 
 /* Records in a new put, delete or patch what its writer knew of the key. `causality.ts` defines the records. */
@@ -27,6 +28,9 @@ const LOOKBACK = 1_024;
 const LOSER_LOOKBACK = 64;
 /** The most names that a write takes over from the write that it replaces. */
 const INHERITED_MAX = 32;
+/** The most values that a write releases, and the distance over which they and their overwriters are searched for. */
+const RELEASED_MAX = 24;
+const NEARBY = 8;
 
 /** The client's last put or delete if the new write replaces it, and the accept time up to which it spares writes. */
 interface Previous<Op> {
@@ -44,6 +48,15 @@ export interface Knowledge<Op> extends KeyEntry<Op> {
   takesEffect(position: number): boolean;
   /** The accept time up to which writes must be spared, because of conflicts that the history may not show. */
   readonly spared: number;
+}
+
+/** The same, for a history that may be too long to scan. */
+interface Known<Op> extends Omit<Knowledge<Op>, 'history'> {
+  readonly history: History<Op>;
+  /** All writes after this accept time are puts or deletes of other clients. Absent: that is not known of any. */
+  readonly othersAfter?: number | undefined;
+  /** True if the history may have large values for the write to release. */
+  readonly releases?: boolean;
 }
 
 /** The log that accepts the write. */
@@ -70,7 +83,7 @@ interface Shown extends Pick<Records, 'over' | 'operations'> {
 /** Computes the causal metadata of a new put, delete or patch, which follows the accept time `after`. */
 export function causalityOf<Op, Value>(
   log: Log<Op, Value>,
-  known: Knowledge<Op>,
+  known: Known<Op>,
   { client, operation }: Pick<Write<Op>, 'client' | 'operation'>,
   after: number,
 ): Causality {
@@ -80,7 +93,7 @@ export function causalityOf<Op, Value>(
   const shown = shownTo(log, known, isPatch && !isDeviceClient(client) ? LOOKBACK : history.length);
   const { over, operations, inherited, spares } = isPatch
     ? { over: shown.over, operations: shown.operations, inherited: [], spares: 0 }
-    : recordsOf(log, known, shown, client);
+    : recordsOf(log, known, shown, client, after);
   const causality: Pick<Draft<Op>, keyof Causality> = {};
   // A patch always has a bound. One without it names nothing, and is taken to have seen all earlier patches.
   if (isPatch || (after > 0 && history.length > 0)) setBound(causality, client, Math.max(after, 1));
@@ -91,7 +104,7 @@ export function causalityOf<Op, Value>(
 }
 
 /** Scans the history backwards for the last put or delete that the writer saw, and the operations after it. */
-function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Knowledge<Op>, lookback: number): Shown {
+function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Known<Op>, lookback: number): Shown {
   const { base, history } = known;
   const { machine, order } = rules;
   /** For each origin, the last operation. It is created on demand, since most writes overwrite only a put. */
@@ -99,10 +112,10 @@ function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Knowledge<Op
   let over: AcceptStamp | undefined;
   let position = history.length - 1;
   for (; position >= 0; position--) {
-    const write = history[position] as Write<Op>;
+    const write = history.at(position) as Write<Op>;
     if (history.length - position > lookback) {
       // Naming this write in `over` would also cover the earlier ones that have not arrived, and hide their conflicts.
-      const from = (history[0] as Write<Op>).acceptTime;
+      const from = (history.at(0) as Write<Op>).acceptTime;
       last ??= new VersionVector();
       for (const [origin, time] of seen.entries())
         if (time >= from) last.raise(origin, Math.min(time, write.acceptTime));
@@ -136,7 +149,13 @@ function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Knowledge<Op
 }
 
 /** Decides whether a put or delete replaces its client's previous one. If so, it takes over the names of that write. */
-function recordsOf<Op, Value>(log: Log<Op, Value>, known: Knowledge<Op>, shown: Shown, client: ClientId): Records {
+function recordsOf<Op, Value>(
+  log: Log<Op, Value>,
+  known: Known<Op>,
+  shown: Shown,
+  client: ClientId,
+  after: number,
+): Records {
   const { history, spared } = known;
   const { order } = log.rules;
   const own = previousOf(known, shown, client, log.rules);
@@ -144,13 +163,15 @@ function recordsOf<Op, Value>(log: Log<Op, Value>, known: Knowledge<Op>, shown: 
   let { spares } = own;
   let { over, operations } = shown;
   let inherited: readonly AcceptStamp[] = [];
-  if (previous !== null && previous === history[shown.position]) {
+  if (previous !== null && shown.position >= 0 && hasSameStamp(previous, shown.over as AcceptStamp)) {
     // The client continues its own write, so the new write stands in for it entirely.
     over = previous.over;
     operations = namedOperationsOf(previous, order);
     inherited = previous.overToo?.filter((stamp) => !operations.includes(stamp)) ?? [];
     spares = previous.spares ?? 0;
   } else if (previous !== null && namedOperationsOf(previous, order).length === 0) inherited = namesOf(previous);
+  else if (previous === null && operations.length === 0 && known.releases === true)
+    inherited = releasedBy(log, known, shown, Math.max(spares, spared), after);
   // Nothing is pruned if operations may read other keys, so the previous write keeps its names itself.
   if (log.rules.readings !== undefined) inherited = [];
   if (over !== undefined && !log.seen.includes(over)) inherited = [...namedByUnclaimed(log, known, over), ...inherited];
@@ -165,20 +186,48 @@ function recordsOf<Op, Value>(log: Log<Op, Value>, known: Knowledge<Op>, shown: 
 }
 
 /**
+ * The overwritten puts in `(spares, after]` that still have their large values, for the new write to name too. If two
+ * sessions write at once, the second names the first, but cannot promise to follow it. Only a write that does both lets
+ * the replicas drop that value (pruning.ts).
+ */
+function releasedBy<Op, Value>(
+  { rules, seen }: Log<Op, Value>,
+  known: Known<Op>,
+  shown: Shown,
+  spares: number,
+  after: number,
+): readonly AcceptStamp[] {
+  const { history } = known;
+  const released: AcceptStamp[] = [];
+  const end = Math.min(shown.position, countEarlier(history, after + 1));
+  // The more writes are concurrent with this one, the more values they have released already.
+  let misses = NEARBY + history.length - end;
+  for (let at = end - 1; at >= 0 && misses > 0 && released.length < RELEASED_MAX; at--) {
+    const write = history.at(at) as Write<Op>;
+    if (write.acceptTime <= spares || !rules.machine.isBlind(write.operation)) break;
+    const isCandidate = hasLargeValue(write, rules) && seen.includes(write) && !isDeviceClient(write.client);
+    if (isCandidate && isNamed(known, at, rules, at + 1 + NEARBY)) released.push(stampOf(write));
+    else misses -= 1;
+  }
+  return released;
+}
+
+/**
  * Finds the client's last put or delete, if the new write may replace it, and the accept time up to which the new write
  * must spare writes. It spares both writes of a conflict, or the conflict would vanish when its loser saves the key again.
  * It also spares the input of an operation, which decides whether that operation is a conflict.
  */
 function previousOf<Op, Value>(
-  known: Knowledge<Op>,
+  known: Known<Op>,
   shown: Shown,
   client: ClientId,
   rules: KeyRules<Op, Value>,
 ): Previous<Op> {
   const { base, history } = known;
   const sparing = ({ acceptTime }: Write<Op>): Previous<Op> => ({ previous: null, spares: acceptTime });
-  for (let at = history.length - 1; at >= 0; at--) {
-    const write = history[at] as Write<Op>;
+  const end = known.othersAfter === undefined ? history.length : countEarlier(history, known.othersAfter + 1);
+  for (let at = Math.max(end - 1, shown.position - LOOKBACK); at >= 0; at--) {
+    const write = history.at(at) as Write<Op>;
     if (!rules.machine.isBlind(write.operation)) {
       if (!known.includes(write)) continue;
       // An operation that the new write names is spared without a record.
@@ -204,40 +253,45 @@ function previousOf<Op, Value>(
 
 /** True if a later put or delete replaces the write at `position`. Other replicas may have pruned it. */
 function isReplaced<Op, Value>(
-  history: readonly Write<Op>[],
+  history: History<Op>,
   position: number,
   { machine, order }: KeyRules<Op, Value>,
 ): boolean {
   for (let at = position + 1; at < history.length; at++) {
-    const later = history[at] as Write<Op>;
-    if (replaces(later, history[position] as Write<Op>, order) && machine.isBlind(later.operation)) return true;
+    const later = history.at(at) as Write<Op>;
+    if (replaces(later, history.at(position) as Write<Op>, order) && machine.isBlind(later.operation)) return true;
   }
   return false;
 }
 
-/** True if a later put or delete that takes effect names the write at `position`. */
-function isNamed<Op, Value>(known: Knowledge<Op>, position: number, { machine, order }: KeyRules<Op, Value>): boolean {
+/** True if a later put or delete that takes effect, before `end`, names the write at `position`. */
+function isNamed<Op, Value>(
+  known: Known<Op>,
+  position: number,
+  { machine, order }: KeyRules<Op, Value>,
+  end = known.history.length,
+): boolean {
   const { history } = known;
-  const write = history[position] as Write<Op>;
+  const write = history.at(position) as Write<Op>;
   const isBlind = machine.isBlind(write.operation);
-  for (let at = position + 1; at < history.length; at++) {
-    const later = history[at] as Write<Op>;
+  for (let at = position + 1; at < Math.min(end, history.length); at++) {
+    const later = history.at(at) as Write<Op>;
     if (names(later, write, isBlind, order) && machine.isBlind(later.operation) && known.takesEffect(at)) return true;
   }
   return false;
 }
 
 /** True if the put or delete at `position` may have overwritten a write unseen, or overruled a later one. */
-function hasWon<Op, Value>(known: Knowledge<Op>, position: number, rules: KeyRules<Op, Value>): boolean {
+function hasWon<Op, Value>(known: Known<Op>, position: number, rules: KeyRules<Op, Value>): boolean {
   const { history } = known;
   const { machine } = rules;
-  const { client } = history[position] as Write<Op>;
+  const { client } = history.at(position) as Write<Op>;
   for (let at = position + 1; at < history.length; at++) {
-    const later = history[at] as Write<Op>;
+    const later = history.at(at) as Write<Op>;
     if (later.client !== client && isOverrulable(later, machine) && !known.takesEffect(at)) return true;
   }
   for (let at = position - 1; at >= Math.max(0, position - LOSER_LOOKBACK); at--) {
-    const write = history[at] as Write<Op>;
+    const write = history.at(at) as Write<Op>;
     if (!known.includes(write) || isReplaced(history, at, rules)) continue;
     // A device's write may be overruled here only by a write that other replicas have pruned.
     if (!known.takesEffect(at) && !isOverrulable(write, machine)) continue;
@@ -252,11 +306,8 @@ function hasWon<Op, Value>(known: Knowledge<Op>, position: number, rules: KeyRul
  * The writes that a chain of unclaimed writes, from `last` backwards, was written over. Reads show the writes of an
  * unfinished transfer, but conflicts are listed among claimed writes, where the chain may be missing.
  */
-function namedByUnclaimed<Op, Value>(
-  log: Log<Op, Value>,
-  { base, history }: KeyEntry<Op>,
-  last: AcceptStamp,
-): readonly AcceptStamp[] {
+function namedByUnclaimed<Op, Value>(log: Log<Op, Value>, known: Known<Op>, last: AcceptStamp): readonly AcceptStamp[] {
+  const { base, history } = known;
   const { seen, rules } = log;
   const { machine, order } = rules;
   const named: AcceptStamp[] = [];
@@ -265,18 +316,18 @@ function namedByUnclaimed<Op, Value>(
   let first = end;
   for (let stamp: AcceptStamp | undefined = last; stamp !== undefined && !seen.includes(stamp); ) {
     const at: number = positionOf(history, stamp, order);
-    const write: Write<Op> | undefined = history[at];
+    const write: Write<Op> | undefined = history.at(at);
     if (write === undefined || !hasSameStamp(write, stamp)) break;
     stamp = write.over;
     first = at;
     clients.add(write.client);
     // The earliest come first, because they are claimed first and the list is cut.
-    named.unshift(...claimedOperationsOf(write, { base, history }, log), ...namesOf(write));
+    named.unshift(...claimedOperationsOf(write, known, log), ...namesOf(write));
     named.splice(INHERITED_MAX);
   }
   // A write does not name the earlier one of its client, which it replaces only once it is claimed.
   for (let at = end - 1; clients.size > 0 && at >= Math.max(0, first - LOOKBACK); at--) {
-    const write = history[at] as Write<Op>;
+    const write = history.at(at) as Write<Op>;
     const isLastClaimed = machine.isBlind(write.operation) && seen.includes(write) && clients.delete(write.client);
     if (isLastClaimed && isReplaced(history, at, rules)) named.unshift(stampOf(write));
   }
@@ -291,12 +342,12 @@ function namedByUnclaimed<Op, Value>(
  */
 function claimedOperationsOf<Op, Value>(
   write: Write<Op>,
-  { base, history }: KeyEntry<Op>,
+  { base, history }: Known<Op>,
   { seen, rules }: Log<Op, Value>,
 ): readonly AcceptStamp[] {
   const { machine, order } = rules;
   if (namedOperationsOf(write, order).every((stamp) => seen.includes(stamp))) return [];
-  const logged = history.filter(({ operation }) => !machine.isBlind(operation));
+  const logged = history.slice().filter(({ operation }) => !machine.isBlind(operation));
   const last = new VersionVector();
   for (const stamp of [...(base?.summary?.shares ?? []), ...logged]) {
     if (seen.includes(stamp) && names(write, stamp, false, order)) last.raise(stamp.origin, stamp.acceptTime);

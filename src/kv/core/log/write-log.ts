@@ -9,13 +9,14 @@ import { Ledger } from '../conflicts/ledger.js';
 import { isInCausalOrder } from '../editions/resubmitted.js';
 import { Dependencies } from '../keys/dependencies.js';
 import { yieldsTo } from '../keys/effects.js';
-import { foldHistory, positionOf, type ValueUnder } from '../keys/key-history.js';
+import { foldHistory, positionOf, type ValueUnder, viewOf } from '../keys/key-history.js';
 import { LongHistories } from '../keys/long-histories.js';
 import { isOverruledByBase, overruled, tombstoneOf } from '../keys/overruling.js';
 import { isEvidence, isPrunedOnArrival, overwrittenSince, replacedBatch, replacedSince } from '../keys/pruning.js';
 import { causalityOf } from '../keys/recording.js';
 import { isRepeat, isRetryOf, summaryOf, totalOf, withRepeat } from '../keys/summary.js';
 import { droppedAt, floorUnder, isFarRetry, needsReplay, trailBytesOf, unfold } from '../keys/trail.js';
+import { countEarlier, type History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { CORE_LIMITS, type CoreLimits } from '../model/limits.js';
 import { RunMerge } from '../model/run-merge.js';
@@ -46,7 +47,10 @@ interface Late<Op> {
 }
 
 /** A read-only view of the storage. All changes go through the log. */
-type LogStorage<Op> = Pick<ReplicaStorage<Op>, 'history' | 'base' | 'origins' | 'run' | 'count' | 'size' | 'loadSeen'>;
+type LogStorage<Op> = Pick<
+  ReplicaStorage<Op>,
+  'history' | 'view' | 'base' | 'origins' | 'run' | 'count' | 'size' | 'loadSeen'
+>;
 
 /** The circumstances in which writes were received. */
 interface Receipt {
@@ -172,6 +176,21 @@ export class WriteLog<Op, Value> {
     return this.storage.base(key) ?? this.archive.tombstone(key);
   }
 
+  /** The base and the history of a key. A long history is read only if the caller uses `history`. */
+  entryOf(key: string): KeyEntry<Op> {
+    const { storage } = this;
+    const base = storage.base(key);
+    const view = storage.view(key);
+    if (Array.isArray(view)) return { base, history: view };
+    return {
+      base,
+      view,
+      get history() {
+        return storage.history(key);
+      },
+    };
+  }
+
   read(key: string): ValueUnder<Op, Value> {
     return this.#noted(key, this.histories.read(key));
   }
@@ -181,16 +200,18 @@ export class WriteLog<Op, Value> {
    * parts or their replacements. An unclaimed one may lack parts that writes still in transit have replaced.
    */
   readTogether(key: string, seen: VersionVector): ValueUnder<Op, Value> {
-    return this.readEntry(key, { base: this.storage.base(key), history: this.storage.history(key) }, seen);
+    return this.readEntry(key, this.entryOf(key), seen);
   }
 
   /** Like `readTogether`, for a caller that has the key's entry. */
   readEntry(key: string, entry: KeyEntry<Op>, seen: VersionVector): ValueUnder<Op, Value> {
-    const { base, history } = entry;
     const isShown = (write: Write<Op>): boolean => write.part !== true || seen.includes(write);
-    if (history.every(isShown) && !(this.readsOthers(key) && this.hasBeyond(seen)))
+    if (
+      this.histories.beyond(key, viewOf(entry), seen).every(isShown) &&
+      !(this.readsOthers(key) && this.hasBeyond(seen))
+    )
       return this.#noted(key, this.histories.readEntry(key, entry));
-    return foldHistory(base, history.filter(isShown), this.rulesUnder(isShown));
+    return foldHistory(entry.base, entry.history.filter(isShown), this.rulesUnder(isShown));
   }
 
   /** Records missing merge procedures. Writes from before the restart are first examined here. */
@@ -226,19 +247,19 @@ export class WriteLog<Op, Value> {
   insert(write: Write<Op>, position: number): void {
     this.options.beforeChange(write.key, write);
     this.#storage.insert(write, position);
+    this.histories.inserted(write, position);
     this.#inserted(write, position);
   }
 
   #inserted(write: Write<Op>, position: number): void {
     if (write.acceptTime < this.#oldest) this.#oldest = write.acceptTime;
     this.lacking.note(write.operation);
-    this.histories.inserted(write, position);
     this.dependencies?.inserted(write);
     this.conflicts.inserted(write, position);
   }
 
   remove(key: string, position: number, count = 1): void {
-    const writes = this.storage.history(key).slice(position, position + count);
+    const writes = this.storage.view(key).slice(position, position + count);
     assert(writes.length === count, 'the removed writes exist');
     this.options.beforeChange(key, null);
     this.#storage.remove(key, position, count);
@@ -251,7 +272,7 @@ export class WriteLog<Op, Value> {
 
   /** Makes the first write on the key its base. */
   settle(key: string): void {
-    const write = this.storage.history(key)[0];
+    const write = this.storage.view(key).at(0);
     assert(write !== undefined, 'the compacted write exists');
     this.options.beforeChange(key, null);
     this.#storage.settle(key, true);
@@ -271,7 +292,7 @@ export class WriteLog<Op, Value> {
   /** Stores the base that compaction has made. A tombstone goes to the archive, unless the key has writes in the log. */
   setCompacted(key: string, base: Write<Op> | null): void {
     const isTombstone = base !== null && this.rules.machine.isDelete(base.operation);
-    const isArchived = isTombstone && this.storage.history(key).length === 0;
+    const isArchived = isTombstone && this.storage.view(key).length === 0;
     this.trails.based(key, base);
     if (isArchived) this.archive.bury(key, base.summary === undefined ? tombstoneOf(base) : base);
     // A tombstone with a trail was the key's last base, and would be taken for it again.
@@ -318,7 +339,7 @@ export class WriteLog<Op, Value> {
   accept(writes: readonly Write<Op>[], after: number): void {
     const { isBlind, isPatch } = this.rules.machine;
     for (const write of writes) {
-      const history = this.storage.history(write.key);
+      const history = this.storage.view(write.key);
       const last = history.at(-1);
       assert(last === undefined || this.order(last, write) < 0, 'invariant 4: an accepted write follows all others');
       const overwrites = isBlind(write.operation) || isPatch(write.operation);
@@ -328,8 +349,9 @@ export class WriteLog<Op, Value> {
   }
 
   /** Records in a session's put, delete or patch what this replica knows of the key. */
-  #withKnowledge(write: Write<Op>, history: readonly Write<Op>[], after: number): Write<Op> {
+  #withKnowledge(write: Write<Op>, history: History<Op>, after: number): Write<Op> {
     const { key, acceptTime } = write;
+    const index = this.histories.indexOf(key);
     const known = {
       base: this.baseTime === 0 ? null : this.baseOrTombstone(key),
       history,
@@ -337,13 +359,15 @@ export class WriteLog<Op, Value> {
       includes: isAny,
       takesEffect: (position: number): boolean => this.histories.takesEffect(key, position),
       spared: Math.min(this.ledger.sparedBy(write), acceptTime - 1),
+      othersAfter: index === null ? undefined : Math.max(index.lastOperation, index.clients.get(write.client).last),
+      releases: index?.largeValues !== 0,
     };
     return withCausality(write, causalityOf(this, known, write, Math.min(after, acceptTime)));
   }
 
   /** Like `accept`, for writes that have their metadata. */
   append(writes: readonly Write<Op>[]): void {
-    for (const write of writes) this.insert(write, this.storage.history(write.key).length);
+    for (const write of writes) this.insert(write, this.storage.view(write.key).length);
     this.#accepted(writes);
   }
 
@@ -363,17 +387,17 @@ export class WriteLog<Op, Value> {
     const isOfDevice = this.baseTime > 0 && isDeviceClient(received.client);
     if (isOfDevice && this.isCompactedCopy(received) && !this.precedesCopy(received)) return;
     const placed = isOfDevice ? this.#againstBase(received) : received;
-    const write = this.storage.history(placed.key).length > 0 ? this.#withValue(placed) : placed;
-    const history = this.storage.history(write.key);
+    const write = this.storage.view(placed.key).length > 0 ? this.#withValue(placed) : placed;
+    const history = this.storage.view(write.key);
     if (history.length > 0) this.#noteReceived(write.key, write.acceptTime);
     const position = positionOf(history, write, this.order);
-    const there = history[position];
+    const there = history.at(position);
     if (there !== undefined && this.order(there, write) === 0) {
       // The local copy arrived without its value, and the write that overwrote it may never arrive.
       if (there.valueDropped === true && write.valueDropped !== true) this.exchange(write, position);
       return;
     }
-    if (this.options.prunes() && isPrunedOnArrival(this, history, position, write)) return;
+    if (there !== undefined && this.#mayBeReplaced(write) && isPrunedOnArrival(this, history, position, write)) return;
     if (this.#isTaken(write) || (this.baseTime > 0 && !this.#checkAgainstBase(write, receipt))) return;
     const queued = late.size === 0 ? undefined : late.get(write.key);
     if (queued !== undefined) {
@@ -382,6 +406,12 @@ export class WriteLog<Op, Value> {
       queued.writes.push(write);
     } else if (history.length - position < this.limits.lateWritesMin) this.insert(write, position);
     else late.set(write.key, { writes: [write], positions: [position] });
+  }
+
+  /** False if no write in the log can replace this one. A late write then needs no scan of those after it. */
+  #mayBeReplaced({ key, client, clientTime }: Write<Op>): boolean {
+    const own = this.histories.indexOf(key)?.clients.get(client);
+    return this.options.prunes() && (own === undefined || own.highest >= clientTime);
   }
 
   /** True if the write is a copy of a device's operation that is compacted already. */
@@ -464,8 +494,8 @@ export class WriteLog<Op, Value> {
    */
   #withValue(write: Write<Op>): Write<Op> {
     const { key, client, clientTime, operation } = write;
+    if (!isInCausalOrder(write) || !this.rules.machine.isBlind(operation)) return write;
     const { writes: copies } = this.histories.named(key, client, clientTime);
-    if (copies.length === 0 || !isInCausalOrder(write) || !this.rules.machine.isBlind(operation)) return write;
     if (write.valueDropped === true) {
       const whole = copies.find((copy) => copy.valueDropped !== true);
       return whole === undefined ? write : this.#refilled(write, whole.operation);
@@ -473,7 +503,7 @@ export class WriteLog<Op, Value> {
     for (const copy of copies) {
       // A copy is claimed only together with the write that overwrote it, and then needs no value.
       if (copy.valueDropped !== true || !isInCausalOrder(copy) || this.seen.includes(copy)) continue;
-      this.exchange(this.#refilled(copy, operation), positionOf(this.storage.history(key), copy, this.order));
+      this.exchange(this.#refilled(copy, operation), positionOf(this.storage.view(key), copy, this.order));
     }
     return write;
   }
@@ -485,6 +515,7 @@ export class WriteLog<Op, Value> {
     for (const [key, { writes, positions }] of late) {
       this.options.beforeChange(key, null);
       this.#storage.insertAll(key, writes, positions);
+      for (const [i, write] of writes.entries()) this.histories.inserted(write, positions[i] as number);
       for (const [i, write] of writes.entries()) this.#inserted(write, positions[i] as number);
     }
     if (this.baseTime > 0) this.ledger.completeBatches(received);
@@ -531,9 +562,24 @@ export class WriteLog<Op, Value> {
       if (left === 0) return true;
       left -= 1;
       this.#pruning.delete(key);
-      this.#pruneKey(key, from);
+      if (this.histories.mayHaveBlind(key)) this.#pruneKey(key, from, this.#replacedFrom(key, from));
     }
     return false;
+  }
+
+  /** The writes at or after the accept time `from` replace none before the returned one. */
+  #replacedFrom(key: string, from: number): number {
+    const history = this.storage.view(key);
+    const start = countEarlier(history, from);
+    // The bound is not worth finding if it saves less than the scan of the new writes costs.
+    if (start < Math.max(this.limits.longWritesMin, history.length / 8)) return 0;
+    let since = from;
+    for (let at = start; at < history.length; at++) {
+      const write = history.at(at) as Write<Op>;
+      if ((write.spares ?? 0) < since && this.rules.machine.isBlind(write.operation))
+        since = Math.min(since, this.histories.replacesFrom(write));
+    }
+    return since;
   }
 
   #noteReceived(key: string, from: number): void {
@@ -615,23 +661,23 @@ export class WriteLog<Op, Value> {
   /** The write in the log; undefined if it is not there. */
   get(id: WriteId): Write<Op> | undefined {
     const position = this.#find(id);
-    return position === null ? undefined : this.storage.history(id.key)[position];
+    return position === null ? undefined : this.storage.view(id.key).at(position);
   }
 
   /** The position of the write in its key's history; null if it is not there. */
   #find(write: WriteId): number | null {
-    const history = this.storage.history(write.key);
+    const history = this.storage.view(write.key);
     const position = positionOf(history, write, this.order);
-    const there = history[position];
+    const there = history.at(position);
     return there !== undefined && this.order(there, write) === 0 ? position : null;
   }
 
   /** Prunes the writes, from the accept time `since` on, that claimed writes at or after `from` replace. */
-  #pruneKey(key: string, from: number, since = 0): void {
-    if (!this.histories.mayHaveBlind(key) || !this.options.prunes()) return;
-    const { positions: places, unclaimed } = replacedSince(this.storage.history(key), from, this, this.rules, since);
+  #pruneKey(key: string, from: number, since: number): void {
+    if (!this.options.prunes()) return;
+    const { positions: places, unclaimed } = replacedSince(this.storage.view(key), from, this, this.rules, since);
     for (const position of places) {
-      const write = this.storage.history(key)[position] as Write<Op>;
+      const write = this.storage.view(key).at(position) as Write<Op>;
       if (write.part !== true) this.remove(key, position);
       else for (const part of replacedBatch(this, write)) this.drop(part);
     }
@@ -641,12 +687,13 @@ export class WriteLog<Op, Value> {
 
   /** Drops the values that writes at or after `from` have permanently overwritten. */
   #dropValues(key: string, from: number): void {
-    const history = this.storage.history(key);
-    if (history.length < 2 || this.rules.readings !== undefined) return;
+    const history = this.storage.view(key);
+    if (history.length < 2 || this.rules.readings !== undefined || this.histories.indexOf(key)?.largeValues === 0)
+      return;
     const positions = overwrittenSince(history, from, this.seen, this.rules);
     if (positions.length === 0 || !this.options.areMembersCurrent()) return;
     for (const position of positions) {
-      const write = history[position] as Write<Op>;
+      const write = this.storage.view(key).at(position) as Write<Op>;
       this.exchange({ ...write, operation: this.rules.machine.emptied(write.operation), valueDropped: true }, position);
     }
   }
@@ -658,22 +705,27 @@ export class WriteLog<Op, Value> {
 
   /** Replaces the write at `position` by one with the same stamp. */
   exchange(write: Write<Op>, position: number): void {
-    const former = this.storage.history(write.key)[position];
+    const former = this.storage.view(write.key).at(position);
     const isSame = former !== undefined && hasSameStamp(former, write);
     assert(isSame, 'invariant 11: a write keeps its accept time');
-    this.remove(write.key, position);
-    this.insert(write, position);
+    this.options.beforeChange(write.key, null);
+    this.#storage.remove(write.key, position);
+    this.#storage.insert(write, position);
+    this.histories.exchanged(former, write, position);
+    this.dependencies?.removed(former);
+    this.conflicts.removed(write.key);
+    this.#inserted(write, position);
   }
 
   #pruneBefore(write: Write<Op>): void {
     assert(this.seen.includes(write), 'invariant 1: only claimed writes replace older ones');
-    const isAlone = this.storage.history(write.key).length === 1;
+    const isAlone = this.storage.view(write.key).length === 1;
     if (isAlone || !this.rules.machine.isBlind(write.operation) || !this.options.prunes()) return;
     // A device's writes are batches, whose parts may stay long after they are replaced. Only the last is newly replaced.
     const isPrevious = (other: Write<Op>): boolean =>
       other.client === write.client && other.acceptTime < write.acceptTime;
     const previous = isDeviceClient(write.client) ? this.storage.history(write.key).findLast(isPrevious) : undefined;
-    const first = previous?.acceptTime ?? this.histories.firstOf(write);
+    const first = previous?.acceptTime ?? this.histories.replacesFrom(write);
     if (first !== write.acceptTime) this.#pruneKey(write.key, write.acceptTime, Math.max(first, write.spares ?? 0));
     else this.#dropValues(write.key, write.acceptTime);
   }

@@ -24,7 +24,7 @@ export interface CoreLimits {
   readonly savePointGap: number;
   /** Above this many client times of one client on a key, its first write there is not searched for. */
   readonly clientTimesMax: number;
-  /** The approximate size of the LRU cache of long histories. */
+  /** The memory of the indexes and save points of long histories. */
   readonly longBytesMax: number;
   /** The maximum number of cached values that depend on several writes. */
   readonly foldedKeysMax: number;
@@ -65,8 +65,8 @@ export const CORE_LIMITS: CoreLimits = {
   pruneKeys: 1_024,
   pruningKeysMax: 262_144,
   lateWritesMin: 1_024,
-  longWritesMin: 64,
-  savePointGap: 64,
+  longWritesMin: 16,
+  savePointGap: 8,
   clientTimesMax: 16,
   longBytesMax: 128 * 1024 * 1024,
   foldedKeysMax: 1_024,

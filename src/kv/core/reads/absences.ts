@@ -1,6 +1,7 @@
 import { basisOfAbsence, vectorOf } from '../keys/absence.js';
-import type { Folded } from '../keys/key-history.js';
-import { stampsOf } from '../keys/summary.js';
+import { setsValue } from '../keys/effects.js';
+import { type Folded, viewOf } from '../keys/key-history.js';
+import { latestOf, stampsOf } from '../keys/summary.js';
 import type { Gaps } from '../log/gaps.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { AbsentKey, FoundValue, Omissions } from '../messages/read.js';
@@ -62,10 +63,10 @@ export class Absences<Op, Value> {
     const { log, gaps } = this.#parts;
     // An expired value has overwritten the earlier ones, like a delete.
     if (expired !== null) return gaps.salvaged(this.ofValue(key, expired) ?? vectorOf([expired.last]));
-    const stored = entry ?? { base: log.storage.base(key), history: log.storage.history(key) };
-    const history = isShown === undefined ? stored.history : stored.history.filter(isShown);
+    const stored = entry ?? log.entryOf(key);
     const rules = isShown !== undefined && log.readsOthers(key) ? log.rulesUnder(isShown) : log.rules;
     const base = stored.base ?? log.archive.tombstone(key);
+    const history = this.#deciding(key, stored, base, isShown);
     const basis = basisOfAbsence({ base, history }, rules);
     // A dropped tombstone may have been of this key, unless the key's last write is a later delete.
     const { forgotten } = log.archive;
@@ -74,6 +75,23 @@ export class Absences<Op, Value> {
       last !== null && rules.machine.isDelete(last.operation) && last.acceptTime > forgotten.highestTime();
     const all = forgotten.size === 0 || isRecent ? basis : this.#servable(forgotten).join(basis);
     return all === null || all.size === 0 ? null : gaps.salvaged(all);
+  }
+
+  /** The writes that an absence depends on. Of a long history that ends with an effective delete, that is the only one. */
+  #deciding(
+    key: string,
+    entry: KeyEntry<Op>,
+    base: Write<Op> | null,
+    isShown?: (write: Write<Op>) => boolean,
+  ): readonly Write<Op>[] {
+    const { rules, order, limits, histories } = this.#parts.log;
+    const view = viewOf(entry);
+    const last = view.length < limits.longWritesMin ? undefined : view.at(-1);
+    if (last !== undefined && setsValue(last, rules) && rules.machine.isDelete(last.operation)) {
+      const followsBase = base === null || order(last, latestOf(base, order)) > 0;
+      if (followsBase && isShown?.(last) !== false && histories.takesEffect(key, view.length - 1)) return [last];
+    }
+    return isShown === undefined ? entry.history : entry.history.filter(isShown);
   }
 
   /** The basis of a value. A counter or a set that was recreated also depends on the compacted delete before it. */
@@ -103,7 +121,7 @@ export class Absences<Op, Value> {
         return false;
       }
       left -= 1;
-      const isStored = storage.base(key) !== null || storage.history(key).length > 0;
+      const isStored = storage.base(key) !== null || storage.view(key).length > 0;
       if (!isStored) list.add(key, gaps.salvaged(vectorOf(stampsOf(tombstone))));
       return true;
     });

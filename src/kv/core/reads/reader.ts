@@ -125,7 +125,7 @@ export class Reader<Op, Value> {
     // A claim with a gap may lack the write that the session has seen, unless the key shows that it has a later one.
     const isShown = ([origin, acceptTime]: [Origin, number]): boolean => {
       if (key === undefined) return false;
-      const last = log.storage.history(key).at(-1);
+      const last = log.storage.view(key).at(-1);
       const base = log.baseOrTombstone(key);
       return [...listOf(last), ...listOf(base)].some((write) => log.order(write, { origin, acceptTime }) >= 0);
     };

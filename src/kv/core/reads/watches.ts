@@ -1,9 +1,16 @@
 import { compareKeys } from '../../../base/ids.js';
-import { countBefore } from '../../../base/maps.js';
 import { isRefused, type Refused, refused } from '../../../base/outcome.js';
 import { isInCausalOrder } from '../editions/resubmitted.js';
 import { isSuperseded } from '../keys/effects.js';
-import { foldHistory, isExpired, missingProcedureMessage, startOf, type ValueUnder } from '../keys/key-history.js';
+import {
+  foldHistory,
+  isExpired,
+  missingProcedureMessage,
+  positionOf,
+  startOf,
+  type ValueUnder,
+  writeAt,
+} from '../keys/key-history.js';
 import { isDecidedByBase, nameOf, outcomesOf } from '../keys/outcomes.js';
 import type { BatchLimits } from '../log/batch.js';
 import type { Gaps } from '../log/gaps.js';
@@ -17,6 +24,7 @@ import {
   type WatchReply,
   type WatchRequest,
 } from '../messages/watch.js';
+import type { History } from '../model/history.js';
 import { VersionVector } from '../model/version-vector.js';
 import { hasSameStamp, stampOf, type Write } from '../model/write.js';
 import type { Absences } from './absences.js';
@@ -289,12 +297,12 @@ export class Watches<Op, Value> {
   #claimedOf(key: string, isWhole: boolean): Claimed<Op, Value> {
     const { log } = this.#parts;
     const { seen, storage, rules } = log;
-    const all = storage.history(key);
+    const all = storage.view(key);
     const isClaimed = (write: Write<Op>): boolean => seen.includes(write);
-    if (isWhole || (all.every(isClaimed) && !log.readsOthers(key))) {
+    if (isWhole || (log.histories.beyond(key, all, seen).length === 0 && !log.readsOthers(key))) {
       return { history: all, takesEffect: (at) => log.histories.takesEffect(key, at), folded: log.read(key) };
     }
-    const history = all.filter(isClaimed);
+    const history = storage.history(key).filter(isClaimed);
     const takesEffect = (at: number): boolean => !isSuperseded(history, at, rules);
     return { history, takesEffect, folded: foldHistory(storage.base(key), history, log.rulesUnder(isClaimed)) };
   }
@@ -314,7 +322,7 @@ export class Watches<Op, Value> {
     const { rules, order } = log;
     const { key } = write;
     const { history, takesEffect, folded } = this.#claimedOf(key, isWhole);
-    const position = countBefore(history.length, (at) => order(history[at] as Write<Op>, write) <= 0) - 1;
+    const position = positionOf(history, write, order) - Number(writeAt(history, write, order) === undefined);
     // The write that overwrote it is delivered in its turn.
     if (!isBase && (write.valueDropped === true || !takesEffect(position))) return null;
     if (rules.machine.dismissed(write.operation) !== null) return null;
@@ -326,7 +334,7 @@ export class Watches<Op, Value> {
     const mayBeOverwritten = log.histories.mayHaveBlind(key);
     for (let at = history.length - 1; at > position; at--) {
       if (!mayBeReordered && last !== write && !(stands && mayBeOverwritten)) break;
-      const later = history[at] as Write<Op>;
+      const later = history.at(at) as Write<Op>;
       // The cursor does not record whether an overwritten write or a retry was delivered or skipped, so both count.
       reordered ||= told.includes(later) && rules.machine.dismissed(later.operation) === null;
       const overwrites = rules.machine.isBlind(later.operation);
@@ -360,7 +368,7 @@ export class Watches<Op, Value> {
 }
 
 interface Claimed<Op, Value> {
-  readonly history: readonly Write<Op>[];
+  readonly history: History<Op>;
   takesEffect(position: number): boolean;
   readonly folded: ValueUnder<Op, Value>;
 }

@@ -1,0 +1,208 @@
+import { isDeviceClient } from '../../../base/device-id.js';
+import type { ClientId } from '../../../base/ids.js';
+import { withdrawsCopies } from '../editions/resubmitted.js';
+import { countEarlier, type History } from '../model/history.js';
+import type { KeyRules } from '../model/key-rules.js';
+import { VersionVector } from '../model/version-vector.js';
+import { type AcceptStamp, hasSameStamp, isMoved, stampOf, type Write } from '../model/write.js';
+import { ClientTable } from './client-table.js';
+import { writeAt } from './key-history.js';
+import { hasLargeValue } from './pruning.js';
+
+/* The memory of an empty index, and of each origin, listed write and span in it, in bytes. */
+const INDEX_BYTES = 1_280;
+const ORIGIN_BYTES = 64;
+const LISTED_BYTES = 256;
+const SPAN_BYTES = 96;
+
+/** The number of writes that are decoded at a time while an index is built. */
+const BUILD_WRITES = 1_024;
+/** The number of writes that share a span. */
+const SPAN_WRITES = 8;
+
+/** Says that writes up to the accept time `to` may decide the conflicts of earlier ones, from `from` on. */
+interface Span {
+  from: number;
+  to: number;
+  writes: number;
+}
+
+/** Answers questions about one long history without a scan of it. It holds none of the writes. */
+export class HistoryIndex<Op, Value> {
+  readonly clients = new ClientTable();
+  /** Covers all writes. */
+  readonly latest = new VersionVector();
+  /** The number of blind writes, and of those whose values are worth dropping. */
+  blinds = 0;
+  largeValues = 0;
+  /** No blind write, and no other operation, has a higher accept time. */
+  lastBlind = 0;
+  lastOperation = 0;
+  /** True if a write was moved or resubmitted, so that the copies of its operation may be at any distance. */
+  hasFarCopies = false;
+  readonly #history: () => History<Op>;
+  readonly #rules: KeyRules<Op, Value>;
+  /** The stamps by client time, in order, of the clients for which `clients` could not answer. */
+  readonly #listed = new Map<ClientId, Map<number, readonly AcceptStamp[]>>();
+  #listedWrites = 0;
+  /** Covers the writes that do more than overwrite the one before them. */
+  #spans: Span[] = [];
+
+  /** `history` returns the current writes. The owner must report each change of them. */
+  constructor(history: () => History<Op>, rules: KeyRules<Op, Value>) {
+    this.#history = history;
+    this.#rules = rules;
+    let previous: Write<Op> | undefined;
+    for (let from = 0; from < history().length; from += BUILD_WRITES) {
+      for (const write of history().slice(from, from + BUILD_WRITES)) {
+        this.#add(write, previous);
+        previous = write;
+      }
+    }
+  }
+
+  get bytes(): number {
+    const lists = LISTED_BYTES * (this.#listed.size + this.#listedWrites) + SPAN_BYTES * this.#spans.length;
+    return INDEX_BYTES + this.clients.bytes + ORIGIN_BYTES * this.latest.size + lists;
+  }
+
+  inserted(write: Write<Op>, position: number): void {
+    const history = this.#history();
+    this.#add(write, position === 0 ? undefined : history.at(position - 1));
+    const next = history.at(position + 1);
+    if (next !== undefined) this.#noteNames(next, write);
+  }
+
+  removed(write: Write<Op>): void {
+    this.clients.remove(write);
+    this.#count(write, -1);
+    const times = this.#listed.size === 0 ? undefined : this.#listed.get(write.client);
+    if (times === undefined) return;
+    const left = times.get(write.clientTime)?.filter((other) => !hasSameStamp(other, write)) ?? [];
+    if (left.length > 0) times.set(write.clientTime, left);
+    else times.delete(write.clientTime);
+    if (times.size === 0) this.#listed.delete(write.client);
+    this.#listedWrites -= 1;
+  }
+
+  /** Notes that a write was replaced by one with the same stamp, client, client time and names. */
+  exchanged(former: Write<Op>, write: Write<Op>): void {
+    this.#count(former, -1);
+    this.#count(write, 1);
+  }
+
+  /** The client's writes with this client time, in order. */
+  named(client: ClientId, clientTime: number): readonly Write<Op>[] {
+    const { count, highest, last, isInOrder } = this.clients.get(client);
+    if (count === 0 || clientTime > highest) return [];
+    if (!isInOrder || clientTime < highest) return this.#writesAt(this.#timesOf(client).get(clientTime) ?? []);
+    const history = this.#history();
+    const writes = history.slice(countEarlier(history, last), countEarlier(history, last + 1));
+    return writes.filter((write) => write.client === client && write.clientTime === clientTime);
+  }
+
+  /** All writes of the client, in order. */
+  writesOf(client: ClientId): readonly Write<Op>[] {
+    return this.#writesAt([...this.#timesOf(client).values()].flat().sort(this.#rules.order));
+  }
+
+  /** True if no other write of the history has the name of this one. */
+  isOnlyCopy({ client, clientTime }: Write<Op>): boolean {
+    return this.clients.get(client).isInOrder || this.#timesOf(client).get(clientTime)?.length === 1;
+  }
+
+  /**
+   * The accept time of the last write that may name, replace or yield to one of the first writes, `due`. The next put or
+   * delete after them is not included.
+   */
+  lastAffecting(due: readonly Write<Op>[]): number {
+    const first = due[0]?.acceptTime ?? 0;
+    const upTo = due.at(-1)?.acceptTime ?? 0;
+    if ((this.#spans[0]?.to ?? first) < first) this.#spans = this.#spans.filter(({ to }) => to >= first);
+    let end = upTo;
+    for (const { from, to } of this.#spans) if (from <= upTo && to > end) end = to;
+    for (const { client, clientTime, operation } of due) {
+      const { isInOrder, last } = this.clients.get(client);
+      if (isInOrder) continue;
+      const lastCopy = this.#rules.machine.isBlind(operation) ? undefined : this.named(client, clientTime).at(-1);
+      end = Math.max(end, lastCopy?.acceptTime ?? last);
+    }
+    return end;
+  }
+
+  #add(write: Write<Op>, previous: Write<Op> | undefined): void {
+    const { origin, acceptTime, client, operation, spares = 0 } = write;
+    const { machine } = this.#rules;
+    const own = this.clients.add(write);
+    // Taking an origin apart is slow, so each is examined once.
+    this.hasFarCopies ||= withdrawsCopies(write) || (!this.latest.has(origin) && isMoved(write));
+    this.latest.raise(origin, acceptTime);
+    this.#count(write, 1);
+    const times = this.#listed.size === 0 ? undefined : this.#listed.get(client);
+    if (times !== undefined) this.#list(times, write);
+    const isBlind = machine.isBlind(operation);
+    // A patch may take the fields of any earlier one, and any earlier write may overrule that of a device.
+    if (isBlind ? isDeviceClient(client) : machine.isPatch(operation)) this.#span(0, acceptTime);
+    else this.#noteNames(write, previous);
+    if (isBlind && own.last > spares) this.#span(own.last, acceptTime);
+  }
+
+  #count(write: Write<Op>, by: number): void {
+    if (this.#rules.machine.isBlind(write.operation)) {
+      this.blinds += by;
+      this.lastBlind = Math.max(this.lastBlind, write.acceptTime);
+      if (hasLargeValue(write, this.#rules)) this.largeValues += by;
+    } else this.lastOperation = Math.max(this.lastOperation, write.acceptTime);
+  }
+
+  #noteNames({ over, overToo, operation, acceptTime }: Write<Op>, previous: Write<Op> | undefined): void {
+    if (!this.#rules.machine.isBlind(operation)) return;
+    if (overToo === undefined && (over === undefined || (previous !== undefined && hasSameStamp(over, previous))))
+      return;
+    let from = over?.acceptTime ?? 0;
+    for (const stamp of overToo ?? []) from = Math.min(from, stamp.acceptTime);
+    // An inherited name of an operation also stands for earlier operations.
+    this.#span(overToo !== undefined && this.lastOperation > 0 && from !== over?.acceptTime ? 0 : from, acceptTime);
+  }
+
+  #span(from: number, to: number): void {
+    const last = this.#spans.at(-1);
+    // Only spans that overlap are joined. Otherwise two rare conflicts would tie all writes between them together.
+    if (last === undefined || from > last.to || (last.writes >= SPAN_WRITES && from > last.from)) {
+      this.#spans.push({ from, to, writes: 1 });
+      return;
+    }
+    last.from = Math.min(last.from, from);
+    last.to = Math.max(last.to, to);
+    last.writes += 1;
+  }
+
+  /** Lists the writes of a client on first use. */
+  #timesOf(client: ClientId): ReadonlyMap<number, readonly AcceptStamp[]> {
+    const known = this.#listed.get(client);
+    if (known !== undefined) return known;
+    const times = new Map<number, readonly AcceptStamp[]>();
+    const history = this.#history();
+    const { count, last } = this.clients.get(client);
+    for (let at = countEarlier(history, last + 1) - 1, left = count; at >= 0 && left > 0; at--) {
+      const write = history.at(at) as Write<Op>;
+      if (write.client !== client) continue;
+      this.#list(times, write);
+      left -= 1;
+    }
+    if (times.size > 0) this.#listed.set(client, times);
+    return times;
+  }
+
+  #list(times: Map<number, readonly AcceptStamp[]>, write: Write<Op>): void {
+    const copies = times.get(write.clientTime);
+    const stamp = stampOf(write);
+    // Several writes have one name only if the operation was sent again.
+    times.set(write.clientTime, copies === undefined ? [stamp] : [...copies, stamp].sort(this.#rules.order));
+    this.#listedWrites += 1;
+  }
+
+  #writesAt(stamps: readonly AcceptStamp[]): readonly Write<Op>[] {
+    return stamps.map((stamp) => writeAt(this.#history(), stamp, this.#rules.order) as Write<Op>);
+  }
+}

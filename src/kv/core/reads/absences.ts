@@ -1,3 +1,4 @@
+import { isRefused, type Refused } from '../../../base/outcome.js';
 import { basisOfAbsence, vectorOf } from '../keys/absence.js';
 import { setsValue } from '../keys/effects.js';
 import { type Folded, viewOf } from '../keys/key-history.js';
@@ -102,22 +103,46 @@ export class Absences<Op, Value> {
     return tombstone === null ? basis : vectorOf([last, ...stampsOf(tombstone)]).join(basis);
   }
 
+  /** The basis of a lookup if its key stays absent until it changes, whatever the time and the claims; else null. */
+  deletionOf(key: string, found: Lookup<Value> | Refused, known?: KeyEntry<Op>): VersionVector | null {
+    if (isRefused(found) || !isAbsent(found)) return null;
+    const { log } = this.#parts;
+    const entry = known ?? log.entryOf(key);
+    if (log.readsOthers(key) || log.histories.beyond(key, viewOf(entry), log.seen).length > 0) return null;
+    return log.histories.readEntry(key, entry) === null ? (found.absence ?? new VersionVector()) : null;
+  }
+
+  /** True if the replica holds the writes of a basis under these stamps. */
+  isHeld(basis: VersionVector): boolean {
+    const { log, gaps } = this.#parts;
+    return gaps.within(basis) === null && log.missing(basis) === null;
+  }
+
   /** Begins the omissions of a reply. */
   list(): OmissionList {
     return new OmissionList(this.#parts.log.limits.absentKeysMax);
   }
 
-  /** Adds the compacted deletes in a span, which a walk of the stored keys does not visit. */
-  addCompacted(list: OmissionList, { after, reverse, reaches }: Span): void {
+  /**
+   * Adds the compacted deletes in a span, which a walk of the stored keys does not visit. Returns the first key beyond
+   * `keysMax` of them; null if there are no more.
+   */
+  addCompacted(
+    list: OmissionList,
+    { after, reverse, reaches }: Span,
+    keysMax = this.#parts.log.limits.absentKeysMax,
+  ): string | null {
     const { log, gaps, awaited } = this.#parts;
     const { archive, storage } = log;
     list.addUnnamed(gaps.salvaged(this.#servable(archive.forgotten)));
-    let left = log.limits.absentKeysMax;
+    let left = keysMax;
+    let beyond: string | null = null;
     archive.walkDeleted(after, reverse, (key, tombstone) => {
       if (!reaches(key)) return false;
       if (left === 0) {
         // A page must not take longer the more keys were deleted in its range. These writes include all those deletes.
         list.addUnnamed(gaps.salvaged(this.#servable(log.baseVector.join(awaited()))));
+        beyond = key;
         return false;
       }
       left -= 1;
@@ -125,6 +150,7 @@ export class Absences<Op, Value> {
       if (!isStored) list.add(key, gaps.salvaged(vectorOf(stampsOf(tombstone))));
       return true;
     });
+    return beyond;
   }
 
   /** Lowers a bound to the writes that this replica holds or awaits. Others may exist nowhere, and block a session. */

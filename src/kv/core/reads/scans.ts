@@ -2,9 +2,10 @@ import { compareKeys, compareKeysDescending } from '../../../base/ids.js';
 import { isRefused, type Refused, refused } from '../../../base/outcome.js';
 import type { KeyRange, Omissions, ScanEntry, ScanReply, ScanRequest } from '../messages/read.js';
 import type { CoreLimits } from '../model/limits.js';
-import type { VersionVector } from '../model/version-vector.js';
+import { VersionVector } from '../model/version-vector.js';
 import type { KeyEntry, ReplicaStorage } from '../ports/storage.js';
 import { type Absences, isAbsent, type Lookup, NEVER_WRITTEN, type OmissionList } from './absences.js';
+import { DeletedRanges, RunRecorder } from './deleted-ranges.js';
 
 /** A page that has this many bytes takes no more entries. */
 const PAGE_BYTES_MAX = 1024 * 1024;
@@ -43,7 +44,7 @@ interface SnapshotParts<Op, Value> {
   readonly read: (key: string, seen: VersionVector, asOf: number) => SavedValue<Value>;
   /** The current version vector. */
   readonly seen: () => VersionVector;
-  readonly limits: Pick<CoreLimits, 'scanEntriesMax' | 'scanKeysMax'>;
+  readonly limits: Pick<CoreLimits, 'scanEntriesMax' | 'scanKeysMax' | 'absentKeysMax'>;
   /** Like `read`, for a caller that has the key's entry. */
   readonly readEntry: (key: string, entry: KeyEntry<Op>, seen: VersionVector, asOf: number) => SavedValue<Value>;
   readonly walk: ReplicaStorage<Op>['walk'];
@@ -60,14 +61,20 @@ export class Snapshots<Op, Value> {
   readonly #parts: SnapshotParts<Op, Value>;
   /** By id, least recently used first. */
   readonly #open = new Map<number, Snapshot<Value>>();
+  readonly #deleted: DeletedRanges;
   #bytes = 0;
 
   constructor(parts: SnapshotParts<Op, Value>) {
     this.#parts = parts;
+    this.#deleted = new DeletedRanges({
+      deletionOf: (key) => parts.absences.deletionOf(key, parts.read(key, parts.seen(), 0)),
+      isCurrent: (basis) => parts.absences.isHeld(basis),
+    });
   }
 
   /** Called before the value of `key` changes. */
   changing(key: string): void {
+    this.#deleted.changing(key);
     if (this.#open.size === 0) return;
     for (const snapshot of this.#open.values()) {
       if (snapshot.kept.has(key) || !isAhead(snapshot, snapshot.position, key)) continue;
@@ -156,18 +163,59 @@ export class Snapshots<Op, Value> {
     const isPast = (key: string): boolean =>
       end !== null && (reverse ? compareKeys(key, end) < 0 : compareKeys(key, end) >= 0);
     const start = after ?? (reverse ? range.before : range.from);
-    this.#parts.walk(start, reverse, (key, entry) => {
+    // The deleted ranges describe the current state, not that of an earlier snapshot.
+    const runs = request.snapshot === null ? new RunRecorder(this.#deleted, start, limits.absentKeysMax) : null;
+    const visit = (key: string, entry?: KeyEntry<Op>): boolean => {
       if (isPast(key) || !addSaved(key) || !page.hasRoom()) return false;
-      const isKept = savedKeys[at] === key;
-      if (isKept) at += 1;
-      return page.take(key, isKept ? (kept.get(key) ?? NEVER_WRITTEN) : this.#parts.readEntry(key, entry, seen, asOf));
-    });
+      if (savedKeys[at] === key) {
+        at += 1;
+        return page.take(key, kept.get(key) ?? NEVER_WRITTEN);
+      }
+      const found = entry ? this.#parts.readEntry(key, entry, seen, asOf) : this.#parts.read(key, seen, asOf);
+      runs?.passed(key, absences.deletionOf(key, found, entry));
+      return page.take(key, found);
+    };
+    if (runs === null) this.#parts.walk(start, reverse, visit);
+    else this.#walkSkipping(start, reverse, visit, runs, omitted);
     addSaved(null);
     const { cut } = page;
     if (isRefused(cut)) return cut;
     const reaches = (key: string): boolean => !isPast(key) && (cut.upTo === null || compare(key, cut.upTo) <= 0);
-    absences.addCompacted(omitted, { after: start, reverse, reaches });
+    const named = runs?.hasSkipped === true ? 0 : limits.absentKeysMax;
+    const beyond = absences.addCompacted(omitted, { after: start, reverse, reaches }, named);
+    // A queue whose deletes are all compacted begins with too many tombstones to name.
+    const first = runs?.hasSkipped === false ? (runs.first ?? end) : null;
+    if (start !== null && first !== null && beyond !== null && compare(beyond, first) < 0 && cut.upTo !== start)
+      this.#deleted.add(start, first, new VersionVector());
     return { ...cut, ...omitted.omissions };
+  }
+
+  /** Visits the keys beyond `start`, except those in deleted ranges. The key that ends a range comes without its entry. */
+  #walkSkipping(
+    start: string | null,
+    reverse: boolean,
+    visit: (key: string, entry?: KeyEntry<Op>) => boolean,
+    runs: RunRecorder,
+    omitted: OmissionList,
+  ): void {
+    let after = start;
+    do {
+      const from = after;
+      const skip = from === null ? null : this.#deleted.skip(from, reverse);
+      after = null;
+      if (skip === null) {
+        this.#parts.walk(from, reverse, (key, entry) => {
+          if (!visit(key, entry)) return false;
+          if (this.#deleted.maySkip(key, reverse)) after = key;
+          return after === null;
+        });
+      } else {
+        omitted.addUnnamed(skip.basis);
+        runs.skipped(skip);
+        if (visit(skip.to)) after = skip.to;
+      }
+    } while (after !== null);
+    runs.end();
   }
 
   #evictOldest(): void {

@@ -4,7 +4,7 @@ import type { DriverContext } from './context.js';
 
 interface CompactorParts extends DriverContext {
   /** Compacts some of the stable writes, and calls `done` once that is durable, with true if more are left. */
-  compact(done: (more: boolean) => void): void;
+  compact(isAsked: boolean, done: (more: boolean) => void): void;
   /** See `FlushedStorage.throttle`. */
   throttle(next: () => void): void;
   neighbours(): readonly ReplicaId[];
@@ -20,6 +20,8 @@ export class Compactor {
   #periods = 0;
   #waiting: (() => void)[] = [];
   #running = false;
+  /** The number of requests since the current run began. */
+  #requests = 0;
   #cancelTimer: Cancel | null = null;
   #closed = false;
 
@@ -48,8 +50,13 @@ export class Compactor {
     return this.#toCompare.delete(peer);
   }
 
-  /** Compacts all writes that are stable by now, then calls `done`. */
+  /** Compacts on request all writes that are stable by now, then calls `done`. */
   run(done: () => void): void {
+    this.#requests += 1;
+    this.#run(done);
+  }
+
+  #run(done: () => void): void {
     this.#waiting.push(done);
     if (this.#running) return;
     this.#running = true;
@@ -62,14 +69,17 @@ export class Compactor {
   }
 
   #step(): void {
-    this.#parts.compact((more) => {
-      if (!more || this.#closed) return this.#end();
+    const requests = this.#requests;
+    this.#parts.compact(requests > 0, (more) => {
+      // A request that arrived during the last step needs a step of its own.
+      if ((!more && requests === this.#requests) || this.#closed) return this.#end();
       this.#parts.throttle(() => this.#parts.timers.soon(() => (this.#closed ? this.#end() : this.#step())));
     });
   }
 
   #end(): void {
     this.#running = false;
+    this.#requests = 0;
     for (const done of this.#waiting.splice(0)) done();
   }
 
@@ -80,7 +90,7 @@ export class Compactor {
       const neighbours = this.#parts.neighbours();
       if (this.#parts.hasToCompact()) this.ask(neighbours);
       if (neighbours.length > 0) this.#toCompare.add(neighbours[this.#periods++ % neighbours.length] as ReplicaId);
-      this.run(() => this.#wait());
+      this.#run(() => this.#wait());
     });
   }
 }

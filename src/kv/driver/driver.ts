@@ -137,11 +137,11 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     });
     this.#compactor = new Compactor({
       ...config,
-      compact: (done) => {
+      compact: (isAsked, done) => {
         const claimed = this.#replica.seen();
         const more =
           this.#outage.ofWrites === null &&
-          this.feeds.quietly(() => this.#replica.compact(config.clock.now(), this.keepsExpired));
+          this.feeds.quietly(() => this.#replica.compact(config.clock.now(), this.keepsExpired, isAsked));
         this.#gate.changed('claims');
         // Compaction may have claimed writes of replicas that are gone.
         if (!claimed.dominates(this.#replica.seen())) this.#notifyNeighbours();

@@ -31,11 +31,15 @@ export class CompactionPolicy<Op, Value> {
     this.#parts = parts;
   }
 
-  /** Compacts some of the due writes, and drops values that have expired by `droppable`. True if more are left. */
-  step(droppable: number, keepsExpired: KeepsExpired<Op>, now: number): boolean {
-    const { log, clock, save } = this.#parts;
+  /**
+   * Compacts some of the due writes, and drops values that have expired by `droppable`. `isAsked` is true if an operator
+   * has requested it. True if more are left.
+   */
+  step(droppable: number, keepsExpired: KeepsExpired<Op>, now: number, isAsked: boolean): boolean {
+    const { log, clock, retention, save } = this.#parts;
     const isShort = log.storage.size <= log.limits.aloneWritesMax;
-    const { sure, upTo } = this.#bounds(isShort, now);
+    const isUnlinked = isShort && this.#hasMetNoOther();
+    const { sure, upTo } = this.#bounds(isUnlinked, isAsked, now);
     // An operation that is still to be compacted may be dated before an expiry, and read the value.
     const expiredUpTo = Math.min(droppable, upTo > 0 ? upTo - clock.lead(now) : 0);
     const heldBytes = log.trails.bytes;
@@ -46,24 +50,33 @@ export class CompactionPolicy<Op, Value> {
     }
     const fitsNoTrail = this.#fitsNoTrail(upTo);
     // Such an operation is compacted last: it stays in the log for an absent member until the log is full.
-    const waits = (write: Write<Op>): boolean => isShort && write.acceptTime > sure && fitsNoTrail(write);
+    const waits = (write: Write<Op>): boolean =>
+      isShort && !isUnlinked && write.acceptTime > sure && fitsNoTrail(write);
     const settled = log.trails.isSpent ? upTo : sure;
     const more = compactLog(log, { upTo, settled, waits, expiredUpTo, keepsExpired });
+    retention.isUnlinked = isUnlinked;
     // The horizon follows the reading of the clock, which may go back with the machine's clock.
     clock.observe(log.baseTime);
     save();
     return more || isFolding || log.archive.isOverfull(log.limits.tombstonesMax);
   }
 
+  /** True if the replica has met no other, and has not given up waiting for one because its log was full. */
+  #hasMetNoOther(): boolean {
+    const { self, log, members, retention } = this.#parts;
+    const isNew = log.baseTime === 0 || retention.isUnlinked;
+    return isNew && members.alone && members.retired.every((origin) => isSameReplica(origin, self));
+  }
+
   /** No write up to `sure` can arrive any more. Writes up to `upTo` are due, also if a member is absent. */
-  #bounds(isShort: boolean, now: number): { readonly sure: number; readonly upTo: number } {
-    const { self, log, clock, members, retention, isRestricted, undeliverable, claimOrphans } = this.#parts;
+  #bounds(isUnlinked: boolean, isAsked: boolean, now: number): { readonly sure: number; readonly upTo: number } {
+    const { log, clock, members, retention, isRestricted, undeliverable, claimOrphans } = this.#parts;
     if (members.alone) clock.advance(now);
-    const isNew = log.baseTime === 0 && members.retired.every((origin) => isSameReplica(origin, self));
-    // A replica that has met no other may yet be linked, and its writes merge exactly only while they are in the log.
-    const isUnlinked = isNew && members.alone && isShort;
+    // A replica that has met no other may yet be linked, so it treats its future peers as absent members: nothing is
+    // stable, and its writes wait for the horizon. A request ends that wait.
+    const waited = isUnlinked && isAsked ? Number.POSITIVE_INFINITY : retention.overdue;
     // Peers take only a part of a restricted replica's snapshot, so it keeps its writes until they are replicated.
-    const overdue = isRestricted() || isUnlinked ? 0 : Math.min(retention.overdue, clock.reading(now));
+    const overdue = isRestricted() ? 0 : Math.min(waited, clock.reading(now));
     const stable = isUnlinked ? 0 : members.stable(clock.latest);
     claimOrphans(stable, overdue);
     // Every retry that could yield to a write must have arrived before that write is compacted. That holds however far

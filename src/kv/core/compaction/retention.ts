@@ -18,6 +18,8 @@ const NO_ARRIVALS: RetentionState = {
  */
 export class Retention {
   horizon: Horizon;
+  /** See `RetentionState`. */
+  isUnlinked: boolean;
   readonly #retainedMs: number;
   /** The arrivals whose retries are awaited, and those that wait for the horizon. */
   readonly #recent: ArrivalInterval[];
@@ -30,6 +32,7 @@ export class Retention {
   constructor(retainedMs: number, stored: RetentionState = NO_ARRIVALS) {
     this.#retainedMs = retainedMs;
     this.horizon = stored.horizon;
+    this.isUnlinked = stored.isUnlinked === true;
     this.#uptime = stored.uptime;
     this.#recent = copied(stored.recent);
     // An interval that was stored by another clock must not end later than one that begins now.
@@ -40,7 +43,13 @@ export class Retention {
   get state(): RetentionState {
     const recent = copied(this.#recent);
     const waiting = copied(this.#waiting);
-    return { horizon: this.horizon, uptime: this.#uptime, recent, waiting };
+    return {
+      horizon: this.horizon,
+      uptime: this.#uptime,
+      recent,
+      waiting,
+      ...(this.isUnlinked && { isUnlinked: true }),
+    };
   }
 
   /** The replica's total uptime across restarts, in milliseconds. */

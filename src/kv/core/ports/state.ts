@@ -112,6 +112,8 @@ export interface AwaitedSnapshot {
 
 /** See `Retention`. */
 export interface RetentionState {
+  /** Set if the replica has compacted only on request or after the horizon, because it has met no other. */
+  readonly isUnlinked?: true;
   readonly horizon: Horizon;
   readonly uptime: number;
   readonly recent: readonly ArrivalInterval[];

@@ -178,10 +178,10 @@ export class Replica<Op, Value> {
     this.incarnation.leave(now);
   }
 
-  /** Runs one step of compaction. True if more work remains. */
-  compact(now: number, keepsExpired?: KeepsExpired<Op>): boolean {
+  /** Runs one step of compaction, which an operator has requested if `isAsked`. True if more work remains. */
+  compact(now: number, keepsExpired?: KeepsExpired<Op>, isAsked = false): boolean {
     this.#observe(now);
-    return this.#parts.upkeep.step(now, keepsExpired);
+    return this.#parts.upkeep.step(now, keepsExpired, isAsked);
   }
 
   /** True if there are writes to compact, or expired values to drop, once they are stable. */

@@ -29,7 +29,7 @@ export class Upkeep<Op, Value> {
   }
 
   /** True if more work remains. */
-  step(now: number, keepsExpired: KeepsExpired<Op>): boolean {
+  step(now: number, keepsExpired: KeepsExpired<Op>, isAsked: boolean): boolean {
     const { log, clock, day, drift, incoming, policy, pin, state } = this.#parts;
     const save = (): void => state.save();
     const droppable = clock.kind === 'hybrid' ? clock.ticksOf(day.droppable(now)) : TIME_MAX;
@@ -42,7 +42,7 @@ export class Upkeep<Op, Value> {
     const { tombstones } = log.archive;
     const isSweeping = log.archive.sweep(log.limits.tombstonesMax, log.limits.compactionWrites, log.baseTime);
     if (tombstones !== log.archive.tombstones) save();
-    if (this.hasToCompact(now) && policy.step(droppable, keepsExpired, now)) return true;
+    if (this.hasToCompact(now) && policy.step(droppable, keepsExpired, now, isAsked)) return true;
     return isSweeping || log.conflicts.step(save);
   }
 

@@ -14,6 +14,13 @@ import { RunMerge } from '../model/run-merge.js';
 import type { VersionVector } from '../model/version-vector.js';
 import { stampOf, type Write } from '../model/write.js';
 
+/**
+ * Opening a long history costs far more than compacting one of its writes. So in a step with this many keys, a few further
+ * writes of each such history do not count towards the size of the step.
+ */
+const WIDE_KEYS = 64;
+const FREE_WRITES = 7;
+
 export type KeepsExpired<Op> = ((base: Write<Op>) => boolean) | undefined;
 
 /** How far a step may compact. */
@@ -75,6 +82,8 @@ function dueWrites<Op, Value>(log: WriteLog<Op, Value>, { upTo, waits }: Extent<
   const due: Write<Op>[] = [];
   const collisions = new Collisions(log);
   const rewritten = new Set<string>();
+  const counts = new Map<string, number>();
+  let free = 0;
   let bytes = 0;
   // The accept times that must be compacted together: those of one write, or of a device's mark up to its last collision.
   let from = 0;
@@ -82,7 +91,7 @@ function dueWrites<Op, Value>(log: WriteLog<Op, Value>, { upTo, waits }: Extent<
   for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
     const beginsGroup = write.acceptTime > to;
     if (beginsGroup) from = write.acceptTime;
-    const more = beginsGroup && (due.length >= compactionWrites || bytes >= compactionBytes);
+    const more = beginsGroup && (due.length - free >= compactionWrites || bytes >= compactionBytes);
     to = Math.max(to, write.acceptTime, collisions.lastOf(write));
     if (more || to > upTo || log.lacking.note(write.operation) || waits(write)) {
       while ((due.at(-1)?.acceptTime ?? 0) >= from) due.pop();
@@ -90,6 +99,10 @@ function dueWrites<Op, Value>(log: WriteLog<Op, Value>, { upTo, waits }: Extent<
       return { due, upTo: from - 1, more };
     }
     due.push(write);
+    const count = counts.get(write.key) ?? 0;
+    counts.set(write.key, count + 1);
+    const isFurther = count > 0 && count <= FREE_WRITES && counts.size >= WIDE_KEYS;
+    if (isFurther && log.storage.view(write.key).length >= log.limits.longWritesMin) free += 1;
     if (log.rules.machine.isBlind(write.operation) || rewritten.has(write.key)) continue;
     // An operation of a few bytes rewrites the whole base, and one flush must hold all that a step changes.
     rewritten.add(write.key);
@@ -205,18 +218,17 @@ function affectedBy<Op, Value>(log: WriteLog<Op, Value>, key: string, upTo: numb
   const history = log.storage.view(key);
   const index = log.histories.indexOf(key);
   if (index === null || index.hasFarCopies) return log.storage.history(key);
-  const count = countEarlier(history, upTo + 1);
   // The next put or delete has overwritten the due writes, unless it is a retry, or is replaced and only waits for its batch.
   const isOverwriter = (write: Write<Op>, at: number): boolean =>
     log.rules.machine.isBlind(write.operation) &&
     log.seen.includes(write) &&
     log.histories.takesEffect(key, at) &&
     (write.part !== true || index.clients.get(write.client).last === write.acceptTime);
-  let next = count;
+  let next = countEarlier(history, upTo + 1);
   for (let write = history.at(next); write !== undefined; write = history.at(++next)) {
     if (write.acceptTime > index.lastBlind || isOverwriter(write, next)) break;
   }
-  const end = Math.max(next + 1, countEarlier(history, index.lastAffecting(history.slice(0, count)) + 1));
+  const end = countEarlier(history, index.lastAffecting(history.slice(0, next + 1)) + 1);
   return end < history.length ? history.slice(0, end) : log.storage.history(key);
 }
 

@@ -8,24 +8,15 @@ import { type AcceptStamp, hasSameStamp, isMoved, stampOf, type Write } from '..
 import { ClientTable } from './client-table.js';
 import { writeAt } from './key-history.js';
 import { hasLargeValue } from './pruning.js';
+import { Spans } from './spans.js';
 
-/* The memory of an empty index, and of each origin, listed write and span in it, in bytes. */
-const INDEX_BYTES = 1_280;
+/* The memory of an empty index, and of each origin and listed write in it, in bytes. */
+const INDEX_BYTES = 1_536;
 const ORIGIN_BYTES = 64;
 const LISTED_BYTES = 256;
-const SPAN_BYTES = 96;
 
 /** The number of writes that are decoded at a time while an index is built. */
 const BUILD_WRITES = 1_024;
-/** The number of writes that share a span. */
-const SPAN_WRITES = 8;
-
-/** Says that writes up to the accept time `to` may decide the conflicts of earlier ones, from `from` on. */
-interface Span {
-  from: number;
-  to: number;
-  writes: number;
-}
 
 /** Answers questions about one long history without a scan of it. It holds none of the writes. */
 export class HistoryIndex<Op, Value> {
@@ -45,8 +36,9 @@ export class HistoryIndex<Op, Value> {
   /** The stamps by client time, in order, of the clients for which `clients` could not answer. */
   readonly #listed = new Map<ClientId, Map<number, readonly AcceptStamp[]>>();
   #listedWrites = 0;
-  /** Covers the writes that do more than overwrite the one before them. */
-  #spans: Span[] = [];
+  /** The writes that name more than the one before them, and those that may replace earlier ones of their clients. */
+  readonly #naming = new Spans();
+  readonly #replacing = new Spans();
 
   /** `history` returns the current writes. The owner must report each change of them. */
   constructor(history: () => History<Op>, rules: KeyRules<Op, Value>) {
@@ -62,7 +54,7 @@ export class HistoryIndex<Op, Value> {
   }
 
   get bytes(): number {
-    const lists = LISTED_BYTES * (this.#listed.size + this.#listedWrites) + SPAN_BYTES * this.#spans.length;
+    const lists = LISTED_BYTES * (this.#listed.size + this.#listedWrites) + this.#naming.bytes + this.#replacing.bytes;
     return INDEX_BYTES + this.clients.bytes + ORIGIN_BYTES * this.latest.size + lists;
   }
 
@@ -112,20 +104,18 @@ export class HistoryIndex<Op, Value> {
   }
 
   /**
-   * The accept time of the last write that may name, replace or yield to one of the first writes, `due`. The next put or
-   * delete after them is not included.
+   * The accept time of the last write that may name, replace or yield to one of these, with which the history begins. It
+   * leaves out the next put or delete, if that only overwrites the write before it.
    */
-  lastAffecting(due: readonly Write<Op>[]): number {
-    const first = due[0]?.acceptTime ?? 0;
-    const upTo = due.at(-1)?.acceptTime ?? 0;
-    if ((this.#spans[0]?.to ?? first) < first) this.#spans = this.#spans.filter(({ to }) => to >= first);
-    let end = upTo;
-    for (const { from, to } of this.#spans) if (from <= upTo && to > end) end = to;
-    for (const { client, clientTime, operation } of due) {
+  lastAffecting(writes: readonly Write<Op>[]): number {
+    for (const spans of [this.#naming, this.#replacing]) spans.trim(writes[0]?.acceptTime ?? 0);
+    const upTo = writes.at(-1)?.acceptTime ?? 0;
+    const lastReplacing = this.#replacing.lastReferring(upTo);
+    let end = this.#naming.lastReferring(upTo);
+    for (const { client, clientTime } of writes) {
       const { isInOrder, last } = this.clients.get(client);
-      if (isInOrder) continue;
-      const lastCopy = this.#rules.machine.isBlind(operation) ? undefined : this.named(client, clientTime).at(-1);
-      end = Math.max(end, lastCopy?.acceptTime ?? last);
+      end = Math.max(end, Math.min(last, isInOrder ? lastReplacing : this.lastBlind));
+      if (!isInOrder) end = Math.max(end, this.#timesOf(client).get(clientTime)?.at(-1)?.acceptTime ?? 0);
     }
     return end;
   }
@@ -142,9 +132,9 @@ export class HistoryIndex<Op, Value> {
     if (times !== undefined) this.#list(times, write);
     const isBlind = machine.isBlind(operation);
     // A patch may take the fields of any earlier one, and any earlier write may overrule that of a device.
-    if (isBlind ? isDeviceClient(client) : machine.isPatch(operation)) this.#span(0, acceptTime);
+    if (isBlind ? isDeviceClient(client) : machine.isPatch(operation)) this.#naming.add(0, acceptTime);
     else this.#noteNames(write, previous);
-    if (isBlind && own.last > spares) this.#span(own.last, acceptTime);
+    if (isBlind && own.last > spares) this.#replacing.add(spares + 1, acceptTime);
   }
 
   #count(write: Write<Op>, by: number): void {
@@ -162,19 +152,10 @@ export class HistoryIndex<Op, Value> {
     let from = over?.acceptTime ?? 0;
     for (const stamp of overToo ?? []) from = Math.min(from, stamp.acceptTime);
     // An inherited name of an operation also stands for earlier operations.
-    this.#span(overToo !== undefined && this.lastOperation > 0 && from !== over?.acceptTime ? 0 : from, acceptTime);
-  }
-
-  #span(from: number, to: number): void {
-    const last = this.#spans.at(-1);
-    // Only spans that overlap are joined. Otherwise two rare conflicts would tie all writes between them together.
-    if (last === undefined || from > last.to || (last.writes >= SPAN_WRITES && from > last.from)) {
-      this.#spans.push({ from, to, writes: 1 });
-      return;
-    }
-    last.from = Math.min(last.from, from);
-    last.to = Math.max(last.to, to);
-    last.writes += 1;
+    this.#naming.add(
+      overToo !== undefined && this.lastOperation > 0 && from !== over?.acceptTime ? 0 : from,
+      acceptTime,
+    );
   }
 
   /** Lists the writes of a client on first use. */

@@ -270,6 +270,25 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     else next();
   }
 
+  /** Makes a checkpoint, which drops the log, and then has the table rewritten. */
+  purge(done: Done<void>): void {
+    const { table } = this.#config;
+    const whenIdle = (next: () => void): void =>
+      this.#afterCheckpoint(() => {
+        if (this.#closing) return done(fail(new BaristaError('ERR_CLOSED', 'the storage is closed')));
+        if (this.#failed) return done(fail(new BaristaError('ERR_STORAGE', 'an earlier flush failed')));
+        next();
+      });
+    const purgeTable = (): void => {
+      // A checkpoint ignores a segment that it cannot remove.
+      const dropped =
+        this.#checkpointFailure === null ? this.#log.dropBefore(this.#from) : fail<void>(this.#checkpointFailure);
+      if (dropped.ok && table.purge !== undefined) table.purge(done);
+      else done(dropped);
+    };
+    whenIdle(() => this.#flushAndCheckpoint((flushed) => (flushed.ok ? whenIdle(purgeTable) : done(flushed))));
+  }
+
   /** Makes everything durable as far as possible, and closes the files. */
   close(done: Done<void>): void {
     this.#closing = true;

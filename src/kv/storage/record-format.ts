@@ -268,7 +268,7 @@ export class RecordFormat<Op> {
       if (flags !== 0 || writes.length !== count) throw new RangeError(`it does not have ${count} writes`);
       return writes;
     } catch (thrown) {
-      throw unreadable(`a page of key ${JSON.stringify(key)}`, thrown);
+      throw unreadable(`the entry of key ${JSON.stringify(key)}`, thrown);
     }
   }
 

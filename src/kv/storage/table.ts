@@ -27,6 +27,8 @@ export interface Table {
   meta(): Uint8Array | undefined;
   /** Atomically makes all changes durable. Only one commit may be in flight. */
   commit(changes: TableChanges, done: Done<void>): void;
+  /** Removes the bytes of replaced and removed records from the file, if it keeps any. Commits wait meanwhile. */
+  purge?(done: Done<void>): void;
   close(done: Done<void>): void;
 }
 

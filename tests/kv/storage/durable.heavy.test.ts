@@ -16,6 +16,7 @@ import { LmdbTable } from '../../../src/kv/storage/node/lmdb-table.js';
 import { FaultyDirectory } from '../../../src/lab/sim/disk/faulty-directory.js';
 import { MemoryTable } from '../../../src/lab/sim/disk/memory-table.js';
 import { runStorageConformance } from './conformance.js';
+import { CountingTable } from './counting-table.js';
 
 const checksum = (bytes: Uint8Array): number => crc32(bytes);
 
@@ -57,6 +58,14 @@ runStorageConformance('DurableStorage, all in its table', () => {
   return new EagerStorage({ ...config, limits: { checkpointLogBytes: 1 } });
 });
 
+runStorageConformance('DurableStorage, all in small pages', () => {
+  const config = { directory: new FaultyDirectory(1), table: new MemoryTable(), codec: kvOperationCodec, checksum };
+  return new EagerStorage({
+    ...config,
+    limits: { checkpointLogBytes: 1, longWritesMin: 2, pageWritesMax: 2, longBytesMax: 0 },
+  });
+});
+
 runStorageConformance('DurableStorage, in two layers while a checkpoint takes its time', () => {
   const table = new MemoryTable();
   table.holdCommits = true;
@@ -72,7 +81,7 @@ describe('over files and LMDB', () => {
   const openAt = (path: string): DurableStorage<KvOperation> => {
     const table = new LmdbTable(join(path, 'table'), 1);
     const directory = new FileLogDirectory(join(path, 'log'));
-    const limits = { checkpointLogBytes: 1, commitKeys: 20 };
+    const limits = { checkpointLogBytes: 1, commitKeys: 20, longWritesMin: 3, pageWritesMax: 2 };
     const config = { directory, table, codec: kvOperationCodec, checksum, limits };
     const storage = new DurableStorage<KvOperation>(config);
     places.set(storage, path);
@@ -142,8 +151,8 @@ describe('an entry read from the table', () => {
 });
 
 test('a key with a long history is not written again for each of its writes', () => {
-  const commitsFor = (writes: number): number => {
-    const table = new MemoryTable();
+  const bytesOfEach = (writes: number): number => {
+    const table = new CountingTable();
     const config = { directory: new FaultyDirectory(1), table, codec: kvOperationCodec, checksum };
     const storage = new EagerStorage({ ...config, limits: { checkpointLogBytes: 1_000 } });
     for (let i = 0; i < writes; i++) {
@@ -151,15 +160,13 @@ test('a key with a long history is not written again for each of its writes', ()
       const rest = { client: 'c' as ClientId, clientTime: i + 1, key: 'k', operation };
       storage.insert({ origin: originOf('a' as ReplicaId, 1), acceptTime: i + 1, ...rest }, i);
     }
-    return table.commits;
+    expect(table.commits).toBeGreaterThan(3);
+    return table.bytesWritten / writes;
   };
-  const [some, many] = [commitsFor(1_000), commitsFor(8_000)];
-  expect(some).toBeGreaterThan(3);
-  // Each time it is about twice as long.
-  expect(many).toBeLessThan(some + 20);
+  expect(bytesOfEach(8_000)).toBeLessThan(2 * bytesOfEach(1_000));
 });
 
-test('few keys with many writes each are checkpointed like many keys, and one long history ever more rarely', () => {
+test('few keys with many writes each are checkpointed like many keys, and so is one long history', () => {
   const commitsFor = (keys: number, writes: number): number => {
     const table = new MemoryTable();
     const config = { directory: new FaultyDirectory(1), table, codec: kvOperationCodec, checksum };
@@ -174,7 +181,7 @@ test('few keys with many writes each are checkpointed like many keys, and one lo
   };
   expect(commitsFor(20, 80)).toBe(0);
   expect(commitsFor(20, 200)).toBeGreaterThan(0);
-  expect(commitsFor(1, 1_000)).toBeLessThan(commitsFor(1, 250) + 5);
+  expect(commitsFor(1, 1_000)).toBeLessThanOrEqual(1_000 / 100);
 });
 
 describe('a data directory on disk', () => {

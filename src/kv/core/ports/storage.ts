@@ -71,6 +71,8 @@ export interface FlushedStorage<Op> extends ReplicaStorage<Op> {
   recover(done: Done<void>): void;
   /** Calls `next` once background work may make more changes without stalling the flushes of clients. */
   throttle?(next: () => void): void;
+  /** Rewrites the files, if there are any, so that none has the bytes of data that was removed before the call. */
+  purge?(done: Done<void>): void;
 }
 
 /** The writes under a key. Callers neither keep nor change it. */

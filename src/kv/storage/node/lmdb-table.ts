@@ -83,7 +83,9 @@ export class LmdbTable implements Table {
   #changed = new ChangedEntries();
   /** An upper bound on the keys of the table; null if unknown. */
   #greatest: string | null;
-  #repacking: { readonly work: Repacking; readonly ended: Promise<void> } | null = null;
+  #repacking: { readonly work: Repacking; readonly ended: Promise<void>; readonly isPurge: boolean } | null = null;
+  /** The callers of `purge` that wait for the next repacking to begin. */
+  readonly #purges: Done<void>[] = [];
   /** The number of repackings started. */
   #repackings = 0;
   /**
@@ -257,10 +259,10 @@ export class LmdbTable implements Table {
 
   commit({ entries, pages = [], runs, meta }: TableChanges, done: Done<void>): void {
     const commit = async (): Promise<void> => {
-      const { work, ended } = this.#repacking ?? {};
+      const { work, ended, isPurge } = this.#repacking ?? {};
       // A repacking in progress may already have copied the keys that this commit changes. Its file would then replace
       // the table without them, after their log was dropped. So the commit waits for it, or abandons a long one.
-      if (work !== undefined && this.#isLarge()) {
+      if (work !== undefined && !isPurge && this.#isLarge()) {
         work.isAbandoned = true;
       } else {
         await ended;
@@ -295,9 +297,16 @@ export class LmdbTable implements Table {
         // After a failed transaction, LMDB may reject every call until the file is reopened. A read may have noticed
         // the failure first and reopened it already (`#toRead`).
         if (committed === null || committed === this.#opened) this.#reopen();
-        done(fail(fileFailure(cause, 'write a checkpoint to', join(this.#path, DATA_FILE))));
+        const failure = fail<void>(fileFailure(cause, 'write a checkpoint to', join(this.#path, DATA_FILE)));
+        for (const next of [done, ...this.#purges.splice(0)]) next(failure);
       },
     );
+  }
+
+  /** Repacks the file, because LMDB leaves old records in its free pages. */
+  purge(done: Done<void>): void {
+    this.#purges.push(done);
+    this.#repackIfBloated(BLOAT_MAX_IN_USE);
   }
 
   /** Closes the table. Repacks a bloated file first, unless that would take long. */
@@ -321,13 +330,21 @@ export class LmdbTable implements Table {
   }
 
   /**
-   * Repacks a bloated file, unless a commit is in flight: the callback of the last commit may have started the next.
+   * Repacks a file that is bloated or must be purged, unless a commit is in flight: the callback of the last commit may
+   * have started the next.
    */
   #repackIfBloated(bloatMax: number): void {
-    if (this.#isCommitting || this.#isClosed || this.#repacking !== null || this.#opened === null) return;
+    if (this.#isCommitting || this.#repacking !== null) return;
+    const purges = this.#purges.splice(0);
+    const isPurge = purges.length > 0;
+    const answer = (error: BaristaError | null): void => {
+      for (const done of purges) done(error === null ? succeed(undefined) : fail(error));
+    };
+    if (this.#isClosed || this.#opened === null)
+      return answer(new BaristaError('ERR_STORAGE', 'the table is not open'));
     const environment = this.#opened;
     const isSparse = hasManyFreePages(environment, this.#freeBytesMin);
-    if (!isSparse && !this.#changed.showBloat(environment, this.#repackedBytesMin, bloatMax)) return;
+    if (!isPurge && !isSparse && !this.#changed.showBloat(environment, this.#repackedBytesMin, bloatMax)) return;
     const { free } = spaceIn(environment);
     // If the disk has no room for the copy, or the copy fails, the file stays sparse. `end` checks again immediately,
     // and with the same threshold it would retry in an endless loop.
@@ -342,17 +359,26 @@ export class LmdbTable implements Table {
       this.#repacking = null;
       this.#repackIfBloated(BLOAT_MAX_IN_USE);
     };
-    const report = (cause: unknown): void =>
-      this.#onRepackFailure(fileFailure(cause, 'reclaim the free space in', join(this.#path, DATA_FILE)));
-    this.#repacking = { work, ended: this.#repack(work).catch(report).then(end, end) };
+    const report = (cause: unknown): void => {
+      const error = fileFailure(cause, 'reclaim the free space in', join(this.#path, DATA_FILE));
+      answer(error);
+      this.#onRepackFailure(error);
+    };
+    const repacked = this.#repack(work, isPurge).then(() => answer(null), report);
+    this.#repacking = { work, isPurge, ended: repacked.then(end, end) };
   }
 
-  async #repack(work: Repacking): Promise<void> {
+  /** Gives up silently if there is no room or the work is abandoned, unless it `isRequired`. */
+  async #repack(work: Repacking, isRequired: boolean): Promise<void> {
     const old = this.#environment;
     const { file, free } = spaceIn(old);
     // The copy must not use up the disk space that the log needs.
-    if (freeBytes(this.#path) < file - free + Math.min(file - free, RESERVED_BYTES)) return;
+    if (freeBytes(this.#path) < file - free + Math.min(file - free, RESERVED_BYTES)) {
+      if (isRequired) throw noSpace();
+      return;
+    }
     await work.copy(old);
+    if (work.isAbandoned && isRequired) throw new BaristaError('ERR_CLOSED', 'the table was closed during its rewrite');
     if (work.isAbandoned) return;
     // Nothing is awaited until the file is replaced and open again, so no commit or read can interleave.
     this.#closeFile();
@@ -441,7 +467,7 @@ export class LmdbTable implements Table {
   ): void {
     const left = freeBytes(this.#path) + spaceIn(this.#environment).free;
     if (left < spaceFor(this.#environment, records, runs) + spaceForPages(this.#environment, pages)) {
-      throw Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
+      throw noSpace();
     }
   }
 
@@ -527,6 +553,10 @@ function spaceFor(
 /** Like `spaceFor`, for the pages of histories. Each may change another leaf. */
 function spaceForPages({ pageBytes }: LmdbEnvironment, pages: readonly PageChange[]): number {
   return pages.reduce((sum, [, page]) => sum + pageBytes + (page === null ? 0 : page.end - page.start), 0);
+}
+
+function noSpace(): Error {
+  return Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
 }
 
 function pageKey(id: number): Buffer {

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
 /** The CPU seconds of the running threads of a process and of its descendants; 0 without /proc. */
-function cpuOfTree(pid: number): number {
+export function cpuOfTree(pid: number): number {
   let total = 0;
   try {
     for (const thread of readdirSync(`/proc/${pid}/task`)) {

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import type { Row } from './measure.js';
+import { cellsOf, type Row } from './measure.js';
 
 /*
  * `npm run bench -- document` writes the stored results into the pages, each between a comment that names it and the
@@ -20,7 +20,6 @@ const HEADLINES = {
   'first 20,000 operations of a script': 'master: operations, the first',
   'the same with a `stabilize` every 1,000': 'master: operations, a stabilize',
   'restart after kill -9 until the first get, 1 million keys': 'opening: open',
-  'resident memory after 11 clients have written every key': 'growth: resident memory',
 } as const;
 
 interface Result {
@@ -39,12 +38,10 @@ function resultOf(name: string): Result | null {
 }
 
 function tableOf({ date, machine, rows }: Result): string {
-  const count = rows.some(({ cpu }) => cpu !== undefined) ? 5 : 4;
-  const line = (cells: readonly string[]): string => `| ${cells.slice(0, count).join(' | ')} |`;
-  const head = [line(['Measure', 'Barista', 'Baseline', 'Ratio', 'CPU time']), `|---|${'---:|'.repeat(count - 1)}`];
-  const lines = rows.map(({ measure, barista, beside, ratio, cpu = '' }) =>
-    line([measure, barista, beside, ratio, cpu]),
-  );
+  const [headings = [], ...cells] = cellsOf(rows);
+  const line = (row: readonly string[]): string => `| ${row.join(' | ')} |`;
+  const head = [line(headings), `|---|${'---:|'.repeat(headings.length - 1)}`];
+  const lines = cells.map(line);
   return [`${date.slice(0, 10)}, ${machine}:`, '', ...head, ...lines, '', ''].join('\n');
 }
 
@@ -81,6 +78,6 @@ function rewrite(page: string, begin: string, render: (result: Result) => string
   writeFileSync(pathOf(page), after);
 }
 
-rewrite('bench/README.md', '<!-- bench ([\\w-]+) -->\\n', tableOf);
+for (const page of ['bench/README.md', 'docs/PERFORMANCE.md']) rewrite(page, '<!-- bench ([\\w-]+) -->\\n', tableOf);
 rewrite('docs/PERFORMANCE.md', '<!-- headlines -->\\n', headlines);
 rewrite('README.md', '<!-- throughput -->', throughput);

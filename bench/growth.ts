@@ -4,7 +4,6 @@ import { CRDT_PACKAGES, type CrdtName } from './crdts.js';
 import { fill, KEY_BYTES, VALUE_BYTES } from './load.js';
 import { median, type Row, report } from './measure.js';
 import { hasPackage, notInstalled } from './peers.js';
-import { IS_QUICK } from './quick.js';
 import { bytesOnDisk, freshPath } from './scratch.js';
 import { compact, linkBoth, startServer, sync } from './servers.js';
 import { startWorker } from './worker.js';
@@ -17,9 +16,9 @@ import { startWorker } from './worker.js';
 
 const KEYS = 20_000;
 const OVERWRITES = 10;
-const RUNS = IS_QUICK ? 1 : 5;
+const RUNS = 5;
 const LIVE_BYTES = KEYS * (KEY_BYTES + VALUE_BYTES);
-const CRDTS: readonly CrdtName[] = IS_QUICK ? [] : ['yjs', 'loro', 'automerge'];
+const CRDTS: readonly CrdtName[] = ['yjs', 'loro', 'automerge'];
 
 interface Kept {
   readonly disk: number;
@@ -77,7 +76,7 @@ function megabytes(bytes: number): string {
 }
 
 const rows: Row[] = [];
-if (!IS_QUICK) rows.push(...keptRows('barista, one client', await times(() => ours(() => 'c'))));
+rows.push(...keptRows('barista, one client', await times(() => ours(() => 'c'))));
 rows.push(...keptRows('barista, a client a round', await times(() => ours((round) => `c${round}`))));
 for (const name of CRDTS) {
   if (hasPackage(CRDT_PACKAGES[name])) rows.push(...keptRows(name, await times(() => theirs(name))));

@@ -22,18 +22,38 @@ const START_MS_MAX = 20_000;
 
 // --------------------------------------------------------------------------------------------------------------- Redis
 
+interface Redis extends KeyValuePeer {
+  readonly pid: number;
+  call(...words: readonly string[]): Promise<void>;
+}
+
 /** The append-only file is synced before each reply, once for all commands that were read together. */
-export async function startRedis(): Promise<MaybePeer> {
-  if (!hasServer('redis-server')) return notInstalled('redis-server');
+async function spawnRedis(...more: readonly string[]) {
   const dir = freshPath('redis');
   mkdirSync(dir);
   const port = await freePort();
   const options = { port, dir, save: '', appendonly: 'yes', appendfsync: 'always', bind: '127.0.0.1' };
   const words = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)]);
-  const child = minded(spawn('redis-server', words, { stdio: ['ignore', 'ignore', 'inherit'] }));
-  const socket = await connected(port, child);
-  const send = respSender(socket);
+  const child = minded(spawn('redis-server', [...words, ...more], { stdio: ['ignore', 'ignore', 'inherit'] }));
+  return { port, child, socket: await connected(port, child) };
+}
+
+/** Starts a primary and its asynchronous replicas. Every value that is read must have `valueBytes`. */
+export async function startRedis(replicas = 0, valueBytes = VALUE_BYTES): Promise<Redis | string> {
+  if (!hasServer('redis-server')) return notInstalled('redis-server');
+  const primary = await spawnRedis('--repl-diskless-sync-delay', '0');
+  const servers = [primary];
+  while (servers.length <= replicas) servers.push(await spawnRedis('--replicaof', '127.0.0.1', String(primary.port)));
+  const send = respSender(primary.socket, valueBytes);
+  const call = (...words: readonly string[]): Promise<void> => {
+    // The words are ASCII. One buffer for the whole command keeps the client from limiting the rate.
+    const text = words.reduce((all, word) => `${all}$${word.length}\r\n${word}\r\n`, `*${words.length}\r\n`);
+    return new Promise((resolve) => send(Buffer.from(text, 'latin1'), resolve));
+  };
+  await call('WAIT', String(replicas), '0');
   return {
+    pid: primary.child.pid as number,
+    call,
     get: (key) => {
       const command = respCommand('GET', key);
       return (done) => send(command, done);
@@ -43,8 +63,10 @@ export async function startRedis(): Promise<MaybePeer> {
       return (done) => send(command, done);
     },
     close: async () => {
-      socket.destroy();
-      await killed(child);
+      for (const { socket, child } of servers) {
+        socket.destroy();
+        await killed(child);
+      }
     },
   };
 }
@@ -58,13 +80,13 @@ function respCommand(...words: readonly (string | Uint8Array)[]): Buffer {
 }
 
 /** Replies are simple or bulk strings. */
-function respSender(socket: Socket): (command: Buffer, done: () => void) => void {
+function respSender(socket: Socket, valueBytes: number): (command: Buffer, done: () => void) => void {
   const waiting: (() => void)[] = [];
   const write = gatheredWriter(socket);
   let rest: Buffer = Buffer.alloc(0);
   socket.on('data', (chunk: Buffer) => {
     rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
-    for (let end = respEnd(rest); end > 0; end = respEnd(rest)) {
+    for (let end = respEnd(rest, valueBytes); end > 0; end = respEnd(rest, valueBytes)) {
       if (rest[0] === 0x2d) throw new Error(`Redis: ${rest.toString('utf8', 1, end)}`);
       rest = rest.subarray(end);
       waiting.shift()?.();
@@ -77,12 +99,12 @@ function respSender(socket: Socket): (command: Buffer, done: () => void) => void
 }
 
 /** The end offset of the first reply; 0 if it is incomplete. */
-function respEnd(bytes: Buffer): number {
+function respEnd(bytes: Buffer, valueBytes: number): number {
   const line = bytes.indexOf('\r\n') + 2;
   if (line < 2) return 0;
   if (bytes[0] !== 0x24) return line;
   const length = Number(bytes.toString('latin1', 1, line - 2));
-  if (length !== VALUE_BYTES) throw new Error(`Redis answered with ${length} bytes`);
+  if (length !== valueBytes) throw new Error(`Redis answered with ${length} bytes`);
   return bytes.length >= line + length + 2 ? line + length + 2 : 0;
 }
 

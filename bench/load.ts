@@ -63,3 +63,16 @@ export function fill(connection: ReplicaConnection, client: string, from: number
     for (let i = 0; i < IN_FLIGHT; i++) more();
   });
 }
+
+/** Calls `action` with each number below `count`, with up to `concurrent` calls in flight. */
+export async function inFlight(
+  count: number,
+  concurrent: number,
+  action: (i: number) => Promise<unknown>,
+): Promise<void> {
+  let next = 0;
+  const work = async (): Promise<void> => {
+    while (next < count) await action(next++);
+  };
+  await Promise.all(Array.from({ length: concurrent }, work));
+}

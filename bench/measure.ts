@@ -1,5 +1,5 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { cpus, release, type } from 'node:os';
+import { cpus, loadavg, release, type } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import type { Round } from './cpu.js';
 import { IS_QUICK } from './quick.js';
@@ -12,7 +12,37 @@ export interface Row {
   readonly ratio: string;
   /** The CPU time of an operation in all processes: Barista's, then the baseline's. */
   readonly cpu?: string;
+  /** Likewise, the 99th percentile of the latency, and the anonymous resident memory of the largest server. */
+  readonly p99?: string;
+  readonly memory?: string;
 }
+
+const HEADINGS: Required<Row> = {
+  measure: 'Measure',
+  barista: 'Barista',
+  beside: 'Baseline',
+  ratio: 'Ratio',
+  cpu: 'CPU time',
+  p99: '99th percentile',
+  memory: 'Memory',
+};
+
+/** The headings and the cells of a table, without the columns that no row has. */
+export function cellsOf(rows: readonly Row[]): readonly (readonly string[])[] {
+  const columns = (Object.keys(HEADINGS) as (keyof Row)[]).filter((it) => rows.some((row) => row[it] !== undefined));
+  return [HEADINGS, ...rows].map((row) => columns.map((column) => row[column] ?? ''));
+}
+
+/** A regular expression that selects rows, in the benchmarks that support it. Nothing is stored then. */
+const SELECTED = process.env['BENCH_ROWS'];
+
+export function isSelected(measure: string): boolean {
+  return new RegExp(SELECTED ?? '').test(measure);
+}
+
+/** The load average before the first benchmark, and the most that an idle machine shows after the build. */
+const [LOAD = 0] = loadavg();
+const IDLE_LOAD_MAX = 1.5;
 
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
@@ -21,7 +51,7 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2;
 }
 
-/** Compares rates that were measured in alternating rounds, each per `unit` of time. */
+/** Compares rates that were measured in alternating rounds, each per `unit` of time. It shows the baseline's spread. */
 export function rateRow(
   measure: string,
   ours: readonly number[],
@@ -30,7 +60,10 @@ export function rateRow(
   unit = 's',
 ): Row {
   const ratio = median(ours.map((value, i) => value / (theirs[i] as number))).toFixed(2);
-  return { measure, barista: rate(ours, unit), beside: `${name} ${rate(theirs, unit)}`, ratio };
+  const spread = [Math.min(...theirs), Math.max(...theirs)]
+    .map((it) => Math.round(it).toLocaleString('en'))
+    .join(' to ');
+  return { measure, barista: rate(ours, unit), beside: `${name} ${rate(theirs, unit)} (${spread})`, ratio };
 }
 
 /** Like `rateRow`, with the CPU times if the system reports them. */
@@ -66,17 +99,10 @@ export async function seconds(work: () => Promise<void>): Promise<number> {
 }
 
 export function printRows(rows: readonly Row[]): void {
-  const head: Row = { measure: 'measure', barista: 'barista', beside: 'beside', ratio: 'ratio' };
-  const all = [rows.some(({ cpu }) => cpu !== undefined) ? { ...head, cpu: 'CPU time' } : head, ...rows];
-  const width = (column: keyof Row): number => Math.max(...all.map((row) => row[column]?.length ?? 0));
-  for (const { measure, barista, beside, ratio, cpu = '' } of all) {
-    const cells = [
-      measure.padEnd(width('measure')),
-      barista.padStart(width('barista')),
-      beside.padStart(width('beside')),
-      ratio.padStart(width('ratio')),
-      cpu.padStart(width('cpu')),
-    ];
+  const all = cellsOf(rows);
+  const width = (column: number): number => Math.max(...all.map((row) => row[column]?.length ?? 0));
+  for (const row of all) {
+    const cells = row.map((cell, at) => (at === 0 ? cell.padEnd(width(at)) : cell.padStart(width(at))));
     console.log(cells.join('  ').trimEnd());
   }
 }
@@ -87,7 +113,7 @@ const quickRows: Row[] = [];
 export function report(name: string, rows: readonly Row[]): void {
   printRows(rows);
   if (IS_QUICK) quickRows.push(...rows.map((row) => ({ ...row, measure: `${name}: ${row.measure}` })));
-  else save(name, rows);
+  else if (SELECTED === undefined) save(name, rows);
 }
 
 export function saveQuick(): void {
@@ -96,7 +122,8 @@ export function saveQuick(): void {
 
 /** Saves the rows with the date and the machine in bench/results/. */
 function save(name: string, rows: readonly Row[]): void {
-  const machine = `${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, ${type()} ${release()}, Node ${process.version}`;
+  const load = LOAD > IDLE_LOAD_MAX ? `, shared with other work (load average ${LOAD.toFixed(1)})` : '';
+  const machine = `${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, ${type()} ${release()}, Node ${process.version}${load}`;
   const folder = fileURLToPath(new URL('../../bench/results/', import.meta.url));
   mkdirSync(folder, { recursive: true });
   writeFileSync(

@@ -1,7 +1,7 @@
 import { initFolder } from '../src/net/tls/authority.js';
 import { ReplicaConnection } from '../src/rpc/client.js';
 import { pingPong, startEcho } from './echo.js';
-import { type KeyValuePeer, startEtcd, startRedis } from './key-value-peers.js';
+import { type KeyValuePeer, type MaybePeer, startEtcd, startRedis } from './key-value-peers.js';
 import { KEY_BYTES, keyOf, putRequest, VALUE_BYTES, valueFor } from './load.js';
 import { loneRow, type Row, rateRow, rateRows, report, seconds } from './measure.js';
 import { startProxy } from './proxy.js';
@@ -111,7 +111,7 @@ async function main(): Promise<void> {
   const certificates = freshPath('certificates');
   initFolder(certificates, 'bench', [{ kind: 'replica', name: 'a' }], 1);
   const sides = new Map<string, Side>([['barista', ours]]);
-  const peers = new Map([['redis', await startRedis()]]);
+  const peers = new Map<string, MaybePeer>([['redis', await startRedis()]]);
   if (!IS_QUICK) {
     const secure = await startServer({ id: 'a', dataDir: freshPath('secure'), certificates });
     sides.set('over TLS', { ...barista(secure.connection), close: () => secure.kill() });

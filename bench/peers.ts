@@ -21,6 +21,7 @@ type Needs = Readonly<Record<string, readonly string[]>>;
 
 /** The servers and packages that each benchmark compares with. */
 const NEEDS: Needs = {
+  ycsb: ['redis-server'],
   durable: ['better-sqlite3'],
   network: ['redis-server', 'etcd', 'etcd3'],
   catchup: ['pouchdb-adapter-leveldb', 'yjs', 'loro-crdt', '@automerge/automerge'],

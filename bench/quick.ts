@@ -4,5 +4,5 @@ export const IS_QUICK = process.argv.includes('--quick');
 /** The benchmarks that `--quick` runs by default. */
 export const QUICK_RATES = ['master', 'durable', 'network', 'group', 'sql'];
 
-/** All benchmarks that have such rows. The last two take a minute each to write their data. */
-export const QUICK_BENCHES = [...QUICK_RATES, 'opening', 'growth'];
+/** All benchmarks that have such rows. The last takes a minute to write its data. */
+export const QUICK_BENCHES = [...QUICK_RATES, 'opening'];

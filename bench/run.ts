@@ -3,6 +3,8 @@ import { missingPeers } from './peers.js';
 import { IS_QUICK, QUICK_BENCHES, QUICK_RATES } from './quick.js';
 
 const BENCHES = [
+  'ycsb',
+  'histories',
   'master',
   'rpc',
   'durable',

@@ -7,9 +7,10 @@ import { type ValueUnder, writeAt } from '../keys/key-history.js';
 import type { WindowedLog } from '../keys/key-window.js';
 import { needsReplay, unfold } from '../keys/trail.js';
 import type { Conflict } from '../messages/conflict.js';
+import { countEarlier } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import type { CoreLimits } from '../model/limits.js';
-import { iterable } from '../model/sequences.js';
+import { firstItems, iterable } from '../model/sequences.js';
 import { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, nameStamp, type StampOrder, type Write, type WriteId } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
@@ -22,6 +23,10 @@ import { tailOf } from './tail.js';
 const CHANGED_KEYS_MAX = 262_144;
 /** The state is saved once this many writes were judged, so that a restart need not walk through more. */
 const UNSAVED_WRITES_MAX = 4_096;
+/** A background step judges about as many writes as this many steps compact. It leaves longer histories to a listing. */
+const JUDGED_STEPS = 4;
+/** In the background, a long history is judged whole only if it is at most this many times as long as its new part. */
+const REJUDGED_RATIO = 4;
 /** Stands for a change that only removed writes. */
 const NO_WRITE = Number.POSITIVE_INFINITY;
 
@@ -30,7 +35,7 @@ export type Listed = Omit<Conflict<never>, 'operation'>;
 
 /** The part of the write log that the index uses. */
 interface IndexedLog<Op, Value> extends WindowedLog<Op, Value> {
-  readonly storage: Pick<ReplicaStorage<Op>, 'history' | 'base' | 'origins' | 'run' | 'size'>;
+  readonly storage: Pick<ReplicaStorage<Op>, 'history' | 'view' | 'base' | 'origins' | 'run' | 'size'>;
   readonly order: StampOrder;
   readonly limits: CoreLimits;
   readonly archive: Archive<Op>;
@@ -156,7 +161,7 @@ export class ConflictIndex<Op, Value> {
 
   /** Notes a change that a walk through the new writes would not find after a restart. */
   rewritten(key: string): void {
-    if (this.#log.storage.history(key).length === 0) return this.removed(key);
+    if (this.#log.storage.view(key).length === 0) return this.removed(key);
     this.#store(key, true);
     this.#mark(key, 0);
   }
@@ -197,8 +202,7 @@ export class ConflictIndex<Op, Value> {
       this.refresh('', keysMax);
     } else {
       this.#round ??= { seen: log.seen.clone(), left: this.#changed.size };
-      this.refresh('', Math.min(keysMax, this.#round.left));
-      this.#round.left -= keysMax;
+      this.#round.left = this.#judgeSome(this.#round.left);
     }
     let room = keysMax;
     for (const key of this.#unstored) {
@@ -217,19 +221,52 @@ export class ConflictIndex<Op, Value> {
     return false;
   }
 
+  /** Takes one step through the first `count` changed keys, and returns how many of them are left. */
+  #judgeSome(count: number): number {
+    const log = this.#log;
+    const { compactionWrites } = log.limits;
+    const writesMax = JUDGED_STEPS * compactionWrites;
+    let left = Math.min(count, this.#changed.size);
+    let room = writesMax;
+    for (const [key, from] of firstItems(this.#changed, Math.min(left, compactionWrites))) {
+      if (room <= 0) break;
+      left -= 1;
+      const index = log.histories.indexOf(key);
+      const history = log.storage.view(key);
+      const { length } = history;
+      const added = length - countEarlier(history, from);
+      const isReady = index !== null && added <= writesMax && log.seen.dominates(index.latest);
+      if (isReady && this.#judgeTail(key, from)) room -= added;
+      else if (index === null || (isReady && length <= Math.min(writesMax, REJUDGED_RATIO * added))) {
+        room -= length + (this.#keys.get(key)?.open.length ?? 0);
+        this.#judge(key, from);
+      } else {
+        // The key waits for a later round or for a listing. Its stored name keeps it marked after a restart.
+        this.#changed.delete(key);
+        this.#changed.set(key, from);
+        this.#store(key, true);
+      }
+    }
+    return left;
+  }
+
   /** True if the write is the first on its key, or a put or delete that knew the last one. It then causes no conflict. */
   #isUpdate(write: Write<Op>, position: number): boolean {
     const log = this.#log;
     const { key, operation } = write;
     const { rules, order } = log;
-    const history = log.storage.history(key);
+    const history = log.storage.view(key);
     if (position < history.length - 1 || (this.#keys.size > 0 && this.#keys.has(key))) return false;
     if (this.#unclaimed.size > 0 && this.#unclaimed.has(key)) return false;
     const base = log.baseTime === 0 ? null : log.storage.base(key);
     if (!rules.machine.isBlind(operation))
       return position === 0 && base === null && rules.machine.effectOf(operation) !== 'other';
-    if (mayBeOverruled(history, position, rules) || needsReplay(base, history[0], rules)) return false;
-    const last = history[position - 1];
+    if (
+      mayBeOverruled(history, position, rules) ||
+      (base?.summary !== undefined && needsReplay(base, history.at(0), rules))
+    )
+      return false;
+    const last = position === 0 ? undefined : history.at(position - 1);
     if (last === undefined) return true;
     const isKnown = names(write, last, true, order) || replaces(write, last, order);
     return isKnown && rules.machine.isBlind(last.operation) && log.histories.takesEffect(key, position - 1);
@@ -237,7 +274,7 @@ export class ConflictIndex<Op, Value> {
 
   #store(key: string, isStored: boolean): void {
     const { archive, storage } = this.#log;
-    const [stamp] = storage.history(key);
+    const stamp = storage.view(key).at(0);
     if (!isStored || stamp === undefined) {
       if (this.#stored.delete(key)) archive.setRecord('contested', key, null);
     } else if (!this.#stored.has(key)) {
@@ -291,6 +328,7 @@ export class ConflictIndex<Op, Value> {
     const { rules, seen, ledger } = log;
     this.#changed.delete(key);
     const before = this.#keys.get(key);
+    if (this.#judgeTail(key, from)) return;
     const history = log.storage.history(key);
     const isClaimed = history.every((write) => seen.includes(write));
     if (!isClaimed || (log.readsOthers(key) && log.hasBeyond(seen))) this.#unclaimed.add(key);
@@ -310,6 +348,21 @@ export class ConflictIndex<Op, Value> {
     if (isContested || kept.length > 0) this.#keys.set(key, { logged, open, isContested });
     else this.#keys.delete(key);
     this.#sorted = null;
+  }
+
+  /** Judges a long history without conflicts by its end. True if the writes at or after `from` have caused none. */
+  #judgeTail(key: string, from: number): boolean {
+    const log = this.#log;
+    const { rules, histories } = log;
+    if (from === 0 || histories.indexOf(key) === null || this.#keys.has(key) || log.ledger.on(key).length > 0)
+      return false;
+    if (this.#unclaimed.has(key) || histories.beyond(key, log.storage.view(key), log.seen).length > 0) return false;
+    const tail = tailOf(log, key, from);
+    if (tail === null || tail.writes.some(({ operation }) => rules.machine.lacks(operation) !== null)) return false;
+    if (losersOf(tail.base, tail.writes, rules, true).length > 0) return false;
+    this.#changed.delete(key);
+    if (this.#stored.has(key)) this.#unstored.add(key);
+    return true;
   }
 
   /** The conflicts among the claimed writes on a key. `before` are those from before the writes at or after `from`. */

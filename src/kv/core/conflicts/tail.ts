@@ -1,7 +1,7 @@
-import { countBefore } from '../../../base/maps.js';
 import { knows } from '../keys/causality.js';
 import { type KeyWindow, type WindowedLog, windowFrom } from '../keys/key-window.js';
 import type { KeyRules } from '../model/key-rules.js';
+import { countEarlier } from '../model/history.js';
 import { VersionVector } from '../model/version-vector.js';
 import type { Write } from '../model/write.js';
 import { SUCCESSORS_MAX } from './later-writes.js';
@@ -13,14 +13,14 @@ import { patchKnows, patchKnowsBase } from './patch-knowledge.js';
  */
 export function tailOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, from: number): KeyWindow<Op> | null {
   const { isBlind, isPatch } = log.rules.machine;
-  const history = log.storage.history(key);
-  let start = countBefore(history.length, (at) => (history[at] as Write<Op>).acceptTime < from);
+  const history = log.storage.view(key);
+  let start = countEarlier(history, from);
   const patches = history.slice(start).filter(({ operation }) => isPatch(operation));
   // A patch may replace the fields of an earlier one, within a limit.
   let left = patches.length === 0 ? 0 : SUCCESSORS_MAX;
   while (left > 0 && start > 0) {
     start -= 1;
-    if (isPatch((history[start] as Write<Op>).operation)) left -= 1;
+    if (isPatch((history.at(start) as Write<Op>).operation)) left -= 1;
   }
   if (start === 0 || history.slice(start).some(({ operation }) => isBlind(operation))) return null;
   // It may also overwrite any earlier put or patch that its writer had not seen.

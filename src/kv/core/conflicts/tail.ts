@@ -1,7 +1,7 @@
 import { knows } from '../keys/causality.js';
 import { type KeyWindow, type WindowedLog, windowFrom } from '../keys/key-window.js';
-import type { KeyRules } from '../model/key-rules.js';
 import { countEarlier } from '../model/history.js';
+import type { KeyRules } from '../model/key-rules.js';
 import { VersionVector } from '../model/version-vector.js';
 import type { Write } from '../model/write.js';
 import { SUCCESSORS_MAX } from './later-writes.js';
@@ -24,7 +24,11 @@ export function tailOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, from
   }
   if (start === 0 || history.slice(start).some(({ operation }) => isBlind(operation))) return null;
   // It may also overwrite any earlier put or patch that its writer had not seen.
-  if (patches.length > 0 && !knowAll(patches, log.storage.base(key), history.slice(0, start), log.rules)) return null;
+  if (
+    patches.length > 0 &&
+    !knowAll(patches, log.storage.base(key), log.storage.history(key).slice(0, start), log.rules)
+  )
+    return null;
   return windowFrom(log, key, start);
 }
 

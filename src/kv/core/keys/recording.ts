@@ -209,7 +209,9 @@ function releasedBy<Op, Value>(
     if (isCandidate && isNamed(known, at, rules, at + 1 + NEARBY)) released.push(stampOf(write));
     else misses -= 1;
   }
-  return released;
+  // A put may have lost a field to a patch after it, and another name would retract that conflict.
+  const isBlind = ({ operation }: Write<Op>): boolean => rules.machine.isBlind(operation);
+  return released.length === 0 || history.slice(end).every(isBlind) ? released : [];
 }
 
 /**

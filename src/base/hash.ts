@@ -26,7 +26,15 @@ export class Digest {
   }
 
   bytes(bytes: Uint8Array): void {
-    for (let i = 0; i < bytes.length; i++) this.#take(bytes[i] as number);
+    // Local variables stay in registers, which makes a long value several times as fast as `#take` would.
+    let high = this.#high | 0;
+    let low = this.#low | 0;
+    for (let i = 0; i < bytes.length; i++) {
+      high = mixedHigh(high, bytes[i] as number);
+      low = mixedLow(low, bytes[i] as number);
+    }
+    this.#high = high;
+    this.#low = low;
     this.#take(bytes.length);
   }
 
@@ -43,10 +51,18 @@ export class Digest {
   }
 
   #take(unit: number): void {
-    const high = Math.imul(this.#high ^ unit, 2_654_435_761);
-    const low = Math.imul(this.#low ^ unit, 1_597_334_677);
-    // Multiplication only propagates differences to higher bits.
-    this.#high = high ^ (high >>> 15);
-    this.#low = low ^ (low >>> 13);
+    this.#high = mixedHigh(this.#high, unit);
+    this.#low = mixedLow(this.#low, unit);
   }
+}
+
+function mixedHigh(state: number, unit: number): number {
+  const high = Math.imul(state ^ unit, 2_654_435_761);
+  // Multiplication only propagates differences to higher bits.
+  return high ^ (high >>> 15);
+}
+
+function mixedLow(state: number, unit: number): number {
+  const low = Math.imul(state ^ unit, 1_597_334_677);
+  return low ^ (low >>> 13);
 }

@@ -1594,6 +1594,8 @@ struct StabilizeRequest {
   3: required bool compact
   /** True to trust the restricted ones among `peers` fully, until one pull from each is complete. Only for the CA. */
   4: optional bool accept
+  /** With `compact`: then rewrite the replica's files, so that none has the bytes of removed values. */
+  5: optional bool purge
 }
 
 /** How the pull from one neighbour ended. */
@@ -1610,6 +1612,8 @@ struct StabilizeReply {
   1: required list<PullOutcome> outcomes
   /** The replica's version vector afterwards. */
   2: required VersionVector seen
+  /** Set if `purge` was requested: true if it ended within the budget. Releases up to 0.4.0 ignore the request. */
+  3: optional bool purged
 }
 
 /** A page of the store. */

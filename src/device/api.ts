@@ -80,6 +80,11 @@ export interface Device extends LocalStore {
   /** Waits until a server has accepted or refused all writes so far, and the followed prefixes are up to date. */
   synced(options?: WaitOptions): Promise<void>;
   /**
+   * Syncs, and then removes deleted and overwritten values from the storage. That includes the device's writes that every
+   * replica has, which it otherwise keeps for a week in case a server is restored from a backup.
+   */
+  purge(options?: WaitOptions): Promise<void>;
+  /**
    * Closes the device, and deletes its storage. Rejects with ERR_OPTION while there are pending writes, uploads or problems,
    * unless `discard` deletes them too, or `keep` leaves the storage for the user's next login.
    */

@@ -29,7 +29,7 @@ import type {
 } from './api.js';
 import { UPLOADS } from './attachments/core/records.js';
 import type { AttachmentModule } from './attachments/module.js';
-import { waitFor, writeParts } from './calls.js';
+import { ask, waitFor, writeParts } from './calls.js';
 import { Collection, Counters, Sets } from './collection.js';
 import type { DeviceCore } from './core/device-core.js';
 import type { FollowMode } from './core/following.js';
@@ -199,6 +199,16 @@ export class OpenDevice implements Device {
 
   synced(options: WaitOptions = {}): Promise<void> {
     return waitFor(this.core, 'synced', options, () => this.isSynced);
+  }
+
+  async purge(options: WaitOptions = {}): Promise<void> {
+    await this.synced(options);
+    const { number, stable } = await ask(this.core, { kind: 'progress', holders: 0, stable: true }, options);
+    if (stable < number) {
+      const advice = 'Call purge again once all replicas are reachable or retired.';
+      throw new BaristaError('ERR_TIMEOUT', 'a replica is missing writes of this device', { advice });
+    }
+    return promised((done) => this.core.purge(stable, done));
   }
 
   async logout(options: { readonly keep?: boolean; readonly discard?: boolean } = {}): Promise<void> {

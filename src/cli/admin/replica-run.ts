@@ -21,13 +21,13 @@ const LINKING_MS = 2_000;
  * Compacts the log of a replica. Reports each neighbour from which the replica could not pull, since that may have
  * writes which others know only through it.
  */
-export async function handleCompact(request: ClientRequest): Promise<number> {
+export async function handleCompact(request: ClientRequest, { purge }: CompactTask): Promise<number> {
   const { timeoutMs } = request;
   let status = 0;
   await withReplica(request, async (replica) => {
     const ask = (): Promise<Status> => promised((done) => replica.status(timeoutMs, done));
     const before = await ask();
-    const pull = { peers: null, budgetMs: timeoutMs, compact: true };
+    const pull = { peers: null, budgetMs: timeoutMs, compact: true, ...(purge && { purge }) };
     const reply = await promised<StabilizeReply>((done) => replica.stabilize(pull, 2 * timeoutMs, done));
     const after = await ask();
     await showLines([`base ${before.base} ${after.base}`, `writes ${before.writes} ${after.writes}`]);
@@ -39,8 +39,18 @@ export async function handleCompact(request: ClientRequest): Promise<number> {
         BaristaError.of(code, `the pull from replica ${peer}: ${error?.message ?? 'it is still in progress'}`),
       );
     }
+    if (purge && reply.purged !== true) throw notPurged(reply);
   });
   return status;
+}
+
+function notPurged({ purged }: StabilizeReply): BaristaError {
+  if (purged === undefined) {
+    const advice = 'Upgrade the replica, and run the command again.';
+    return new BaristaError('ERR_UNKNOWN_METHOD', 'the replica is too old to purge its files', { advice });
+  }
+  const advice = 'Run the command again with a longer --timeout.';
+  return new BaristaError('ERR_TIMEOUT', 'the replica has not finished purging its files', { advice });
 }
 
 /** Prints the status of each replica. Reports unreachable replicas, and still prints the others. */
@@ -130,6 +140,8 @@ export async function handleLog(request: ClientRequest): Promise<number> {
 }
 
 export type StatusTask = { readonly kind: 'status'; readonly json: boolean };
+
+export type CompactTask = { readonly kind: 'compact'; readonly purge: boolean };
 
 export type LinkTask = { readonly kind: 'link'; readonly peer: Peer };
 

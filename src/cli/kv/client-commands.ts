@@ -582,20 +582,25 @@ Example:
   const compact = addCommand(program, 'compact', 'one')
     .summary('compact the write log of a replica')
     .description('Compacts the log of a replica: moves the writes that every member has into its snapshot.')
+    .option('--purge', 'then rewrite its files, to erase the bytes of compacted values')
     .addHelpText(
       'after',
       `
 Replicas compact automatically every ten seconds. A write stays in the log while
 a client may retry it (the server's --retry-window), and while a member is
-missing it, up to the --horizon. "barista status" lists such members. Prints:
+missing it, up to the --horizon. "barista status" lists such members. A replica
+that has never had a peer waits for the horizon, or for this command. Prints:
   base BEFORE AFTER     writes up to this timestamp are compacted
   writes BEFORE AFTER   live writes in the log
 ${PRINTING_HELP}
 Example:
   barista compact --at 127.0.0.1:7070`,
     );
-  onAction(compact, 'one', run, () =>
-    handledBy(async () => (await import('../admin/replica-run.js')).handleCompact, { kind: 'compact' }),
+  onAction(compact, 'one', run, (_words, { purge }) =>
+    handledBy(async () => (await import('../admin/replica-run.js')).handleCompact, {
+      kind: 'compact',
+      purge: purge === true,
+    }),
   );
 
   const log = addCommand(program, 'log', 'one')

@@ -18,6 +18,7 @@ import type { StoragePort } from './storage.js';
 import { Store } from './store.js';
 import { behindError, type SyncContext, SyncSession } from './sync-session.js';
 import { View } from './view.js';
+import { remembered } from './writers.js';
 
 export type { Parts };
 
@@ -277,6 +278,16 @@ export class DeviceCore {
         ? null
         : { meta: {}, problems, dismissed };
     });
+  }
+
+  /** Rewrites the pages that have outdated values, and deletes the accepted writes up to the number `stable`. */
+  purge(stable: number, done: Done<void>): void {
+    const rewrite = (): Update => {
+      const trimmed = Math.max(this.meta.trimmed, Math.min(stable, this.meta.mark));
+      return { meta: { trimmed, ...remembered(this.#store, trimmed) }, pages: 'rewrite' };
+    };
+    // Only the next commit deletes what a checkpoint has superseded.
+    this.#update((outcome) => (outcome.ok ? this.#update(done, () => ({ meta: {} })) : done(outcome)), rewrite);
   }
 
   /** Sends a request to a server. It fails once every server has failed. */

@@ -177,7 +177,13 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       },
       isAccepting: (peer) => this.#replica.restrictions.accepted.includes(peer),
       isPushing: (peer) => this.#links.get(peer)?.contact.oneWay === 'in',
-      answer: (done, outcomes) => this.#gate.answer(done, succeed({ outcomes, seen: this.#replica.seen() })),
+      purge: (done) => {
+        // Nothing was compacted during an outage.
+        if (this.#outage.ofWrites !== null) done(fail(this.#outage.ofWrites));
+        else if (config.storage.purge === undefined) done(succeed(undefined));
+        else config.storage.purge(done);
+      },
+      answer: (done, reply) => this.#gate.answer(done, succeed({ ...reply, seen: this.#replica.seen() })),
     });
     this.#surveys = new SurveyHandler({
       clock: config.clock,

@@ -1,6 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
-import { type Done, fail, succeed } from '../../base/outcome.js';
+import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import type { PullOutcome, StabilizeReply, StabilizeRequest } from '../core/messages/admin.js';
 import type { Compactor } from './compactor.js';
 import type { DriverContext } from './context.js';
@@ -18,8 +18,10 @@ interface StabilizerParts extends DriverContext {
   isAccepting(peer: ReplicaId): boolean;
   /** True if the peer cannot be reached, and pushes its writes. */
   isPushing(peer: ReplicaId): boolean;
+  /** See `FlushedStorage.purge`. */
+  purge(done: Done<void>): void;
   /** Answers once everything received so far is durable. */
-  answer(done: Done<StabilizeReply>, outcomes: readonly PullOutcome[]): void;
+  answer(done: Done<StabilizeReply>, reply: Omit<StabilizeReply, 'seen'>): void;
 }
 
 /** Handles calls that wait until nothing is left to pull from several neighbours, each within its budget. */
@@ -48,22 +50,24 @@ export class Stabilizer {
     const pulling = new Set(outcomes.keys());
     let isEnded = false;
     let answered = false;
-    const answer = (): void => {
+    const answer = (purged?: Outcome<void>): void => {
       if (answered) return;
       answered = true;
       this.#waiting -= 1;
       cancel();
-      this.#parts.answer(
-        done,
-        [...outcomes.values()].filter((outcome) => outcome.done || isAwaited(outcome.peer)),
-      );
+      if (purged?.ok === false) return done(purged);
+      this.#parts.answer(done, {
+        outcomes: [...outcomes.values()].filter((outcome) => outcome.done || isAwaited(outcome.peer)),
+        ...(request.purge === true && { purged: purged !== undefined }),
+      });
     };
-    const cancel = this.#parts.timers.after(request.budgetMs, answer);
+    const cancel = this.#parts.timers.after(request.budgetMs, () => answer());
     const endIfPulled = (): void => {
       if (isEnded) return;
       for (const peer of pulling) if (isAwaited(peer)) return;
       isEnded = true;
-      if (request.compact) this.#parts.compactor.run(answer);
+      if (request.compact)
+        this.#parts.compactor.run(() => (request.purge === true ? this.#parts.purge(answer) : answer()));
       else answer();
     };
     for (const peer of outcomes.keys()) {

@@ -195,6 +195,7 @@ export const stabilizeRequest: Codec<StabilizeRequest> = recordOf<StabilizeReque
   budgetMs: required(2, milliseconds),
   compact: required(3, bool),
   accept: optional(4, bool),
+  purge: optional(5, bool),
 });
 
 const pullOutcome: Codec<PullOutcome> = structOf<PullOutcome>('PullOutcome')
@@ -211,6 +212,7 @@ const pullOutcome: Codec<PullOutcome> = structOf<PullOutcome>('PullOutcome')
 export const stabilizeReply: Codec<StabilizeReply> = recordOf<StabilizeReply>('StabilizeReply', {
   outcomes: required(1, list(pullOutcome)),
   seen: required(2, versionVector),
+  purged: optional(3, bool),
 });
 
 export const storeRequest: Codec<StoreRequest> = recordOf<StoreRequest>('StoreRequest', {

@@ -1567,8 +1567,9 @@ declare class StabilizeRequest {
     public budgetMs: number;
     public compact: boolean;
     public accept?: boolean;
+    public purge?: boolean;
 
-      constructor(args?: { peers?: string[]; budgetMs: number; compact: boolean; accept?: boolean; });
+      constructor(args?: { peers?: string[]; budgetMs: number; compact: boolean; accept?: boolean; purge?: boolean; });
   }
 
 /**
@@ -1586,8 +1587,9 @@ declare class PullOutcome {
 declare class StabilizeReply {
     public outcomes: PullOutcome[];
     public seen: VectorEntry[];
+    public purged?: boolean;
 
-      constructor(args?: { outcomes: PullOutcome[]; seen: VectorEntry[]; });
+      constructor(args?: { outcomes: PullOutcome[]; seen: VectorEntry[]; purged?: boolean; });
   }
 
 /**

@@ -13250,6 +13250,7 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     this.budgetMs = null;
     this.compact = null;
     this.accept = null;
+    this.purge = null;
     if (args) {
       if (args.peers !== undefined && args.peers !== null) {
         this.peers = Thrift.copyList(args.peers, [null]);
@@ -13266,6 +13267,9 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
       }
       if (args.accept !== undefined && args.accept !== null) {
         this.accept = args.accept;
+      }
+      if (args.purge !== undefined && args.purge !== null) {
+        this.purge = args.purge;
       }
     }
   }
@@ -13316,6 +13320,13 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
           input.skip(ftype);
         }
         break;
+        case 5:
+        if (ftype == Thrift.Type.BOOL) {
+          this.purge = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -13352,6 +13363,11 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.accept !== null && this.accept !== undefined) {
       output.writeFieldBegin('accept', Thrift.Type.BOOL, 4);
       output.writeBool(this.accept);
+      output.writeFieldEnd();
+    }
+    if (this.purge !== null && this.purge !== undefined) {
+      output.writeFieldBegin('purge', Thrift.Type.BOOL, 5);
+      output.writeBool(this.purge);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -13465,6 +13481,7 @@ const StabilizeReply = module.exports.StabilizeReply = class {
   constructor(args) {
     this.outcomes = null;
     this.seen = null;
+    this.purged = null;
     if (args) {
       if (args.outcomes !== undefined && args.outcomes !== null) {
         this.outcomes = Thrift.copyList(args.outcomes, [ttypes.PullOutcome]);
@@ -13475,6 +13492,9 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         this.seen = Thrift.copyList(args.seen, [ttypes.VectorEntry]);
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field seen is unset!');
+      }
+      if (args.purged !== undefined && args.purged !== null) {
+        this.purged = args.purged;
       }
     }
   }
@@ -13521,6 +13541,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.BOOL) {
+          this.purged = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -13554,6 +13581,11 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         }
       }
       output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.purged !== null && this.purged !== undefined) {
+      output.writeFieldBegin('purged', Thrift.Type.BOOL, 3);
+      output.writeBool(this.purged);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

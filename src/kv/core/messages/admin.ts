@@ -124,6 +124,8 @@ export interface StabilizeRequest {
   readonly compact: boolean;
   /** True to trust the restricted ones among `peers` fully, until one pull from each is complete. */
   readonly accept?: boolean | undefined;
+  /** With `compact`: then rewrite the replica's files, so that none has the bytes of removed values. */
+  readonly purge?: boolean | undefined;
 }
 
 /** How the pull from one neighbour ended. */
@@ -138,6 +140,8 @@ export interface StabilizeReply {
   readonly outcomes: readonly PullOutcome[];
   /** The replica's version vector afterwards. */
   readonly seen: VersionVector;
+  /** Set if `purge` was requested: true if it ended within the budget. */
+  readonly purged?: boolean | undefined;
 }
 
 export interface StoreRequest {

@@ -58,6 +58,11 @@ export class HistoryIndex<Op, Value> {
     return INDEX_BYTES + this.clients.bytes + ORIGIN_BYTES * this.latest.size + lists;
   }
 
+  /** True if most spans are of writes that were pruned since, so that a new index would be much smaller. */
+  get isBloated(): boolean {
+    return this.#naming.size + this.#replacing.size > 4 * this.#history().length + BUILD_WRITES;
+  }
+
   inserted(write: Write<Op>, position: number): void {
     const history = this.#history();
     this.#add(write, position === 0 ? undefined : history.at(position - 1));

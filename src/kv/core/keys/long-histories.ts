@@ -195,7 +195,7 @@ export class LongHistories<Op, Value> {
     const cached = this.#changed(write, position);
     if (cached === undefined) return;
     cached.index.removed(write);
-    if (2 * this.#storage.view(write.key).length < this.#longMin) this.#cache.delete(write.key);
+    if (2 * this.#storage.view(write.key).length < this.#longMin || cached.index.isBloated) this.#cache.delete(write.key);
     else this.#weigh(write.key, cached);
   }
 

@@ -6,6 +6,10 @@ const SPAN_BYTES = 96;
 export class Spans {
   #spans: { from: number; to: number; writes: number }[] = [];
 
+  get size(): number {
+    return this.#spans.length;
+  }
+
   get bytes(): number {
     return SPAN_BYTES * this.#spans.length;
   }

@@ -21,6 +21,7 @@ const RETRY_WINDOW = '2s';
 const WARM_UP_MS = 5_000;
 const BARISTA_MS = 20_000;
 const REDIS_MS = 1_000;
+const TIMEOUT_MS = 60_000;
 
 /** Records the most CPU time that a server's main thread uses between two turns of its event loop, and sends it on SIGUSR2. */
 const STALL_PROBE = `import { readFileSync } from 'node:fs';
@@ -97,9 +98,11 @@ async function ours({ name, isLasting, accepting }: Shape) {
   const servers = await Promise.all(['a', 'b', 'c'].map(start));
   for (const [at, server] of servers.entries()) for (const other of servers.slice(0, at)) await linkBoth(server, other);
   const endpoints = servers.slice(0, accepting).map(({ address }) => `${address.host}:${address.port}`);
-  const clients = await Promise.all(endpoints.map((at) => connect({ endpoints: [at], timeoutMs: 60_000 })));
+  const clients = await Promise.all(
+    endpoints.map((at) => connect({ endpoints: [at], timeoutMs: TIMEOUT_MS, attemptMs: TIMEOUT_MS })),
+  );
   const open = (worker: number): Store => {
-    const session = clients[worker % accepting]?.session() as Session;
+    const session = clients[worker % accepting]?.session({ timeoutMs: TIMEOUT_MS }) as Session;
     return {
       get: (key) => session.get(key),
       put: (key, value) => session.put(key, value),

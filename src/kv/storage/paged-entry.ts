@@ -30,10 +30,10 @@ export class PagedEntry<Op> implements KeyEntry<Op>, History<Op> {
   base: Write<Op> | null;
   readonly #key: string;
   readonly #store: PageStore<Op>;
-  #parts: Part<Op>[];
+  readonly #parts: Part<Op>[];
   /** For each part, the position after its last write, and the accept time of its first. */
-  #ends: number[];
-  #times: number[];
+  readonly #ends: number[];
+  readonly #times: number[];
 
   /** Copies the arrays of the entry. */
   constructor(key: string, store: PageStore<Op>, { base, history, pages }: TableEntry<Op>) {
@@ -140,8 +140,9 @@ export class PagedEntry<Op> implements KeyEntry<Op>, History<Op> {
   seal({ longWritesMin, pageWritesMax }: StorageLimits, changes: PageChanges<Op>): void {
     // An array from an earlier time with pages lacks the changes that the key had while it had none.
     this.#store.wholes.delete(this.#key);
-    const [parts, ends, times] = [this.#parts, this.#ends, this.#times];
-    [this.#parts, this.#ends, this.#times] = [[], [], []];
+    const parts = this.#parts.splice(0);
+    const ends = this.#ends.splice(0);
+    const times = this.#times.splice(0);
     const open: Write<Op>[] = [];
     const cut = (count: number): void => {
       const length = Math.ceil(count / Math.ceil(count / pageWritesMax));

@@ -78,3 +78,12 @@ test('a snapshot still shows the jobs that later scans skip as deleted', () => {
   expect(site.scan().entries[0]?.key).toBe(jobOf(9));
   expect(site.scan({ snapshot, after, entriesMax: 100 }).entries).toHaveLength(9);
 });
+
+test('polling an emptied queue is cheap, and finds a job that is put back', () => {
+  const site = new Counted('a');
+  for (const operation of [put('v'), DELETE]) for (let i = 0; i < 1_000; i++) site.write(jobOf(i), operation);
+  const atFirst = site.workOf(() => site.scan());
+  expect(site.workOf(() => expect(site.scan().entries).toEqual([]))).toBeLessThan(atFirst / 100);
+  site.write(jobOf(500), put('again'));
+  expect(site.scan().entries[0]?.key).toBe(jobOf(500));
+});

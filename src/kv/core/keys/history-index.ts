@@ -29,7 +29,7 @@ export class HistoryIndex<Op, Value> {
   /** No blind write, and no other operation, has a higher accept time. */
   lastBlind = 0;
   lastOperation = 0;
-  /** True if a write was moved or resubmitted, so that the copies of its operation may be at any distance. */
+  /** True if a write was moved or withdraws its copies, which may then be at any distance. */
   hasFarCopies = false;
   readonly #history: () => History<Op>;
   readonly #rules: KeyRules<Op, Value>;

@@ -24,7 +24,7 @@ const CHANGED_KEYS_MAX = 262_144;
 /** The state is saved once this many writes were judged, so that a restart need not walk through more. */
 const UNSAVED_WRITES_MAX = 4_096;
 /** A background step judges about as many writes as this many steps compact. It leaves longer histories to a listing. */
-const JUDGED_STEPS = 4;
+const JUDGED_STEPS = 2;
 /** In the background, a long history is judged whole only if it is at most this many times as long as its new part. */
 const REJUDGED_RATIO = 4;
 /** Stands for a change that only removed writes. */

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { seededRandom } from '../src/base/random.js';
 import { connect, type Session } from '../src/client/library.js';
 import { type Round, roundOf } from './cpu.js';
@@ -5,7 +6,7 @@ import { startRedis } from './key-value-peers.js';
 import { inFlight, keyOf } from './load.js';
 import { isSelected, loneRow, median, type Row, report, roundsRow } from './measure.js';
 import { freshPath } from './scratch.js';
-import { linkBoth, procBytes, type Server, startServer, statusOf } from './servers.js';
+import { compact, linkBoth, procBytes, type Server, startServer, statusOf } from './servers.js';
 
 /*
  * YCSB's workloads A, B and F, and counters, through the library on three durable replicas. The baseline is Redis with two
@@ -16,7 +17,8 @@ const RECORDS = 10_000;
 const RECORD_BYTES = 1_000;
 const ZIPF_EXPONENT = 0.99;
 const WORKERS = 64;
-/** Replicas compact every 10 seconds, so a row includes two compactions, of about as many writes as it makes. */
+/** With these, a run compacts about as many writes as it makes, as a long one does with the defaults. */
+const COMPACT_MS = 4_000;
 const RETRY_WINDOW = '2s';
 const WARM_UP_MS = 5_000;
 const BARISTA_MS = 20_000;
@@ -84,6 +86,14 @@ async function longestStall(servers: readonly Server[]): Promise<number> {
   return Math.max(...(await Promise.all(servers.map(ask))));
 }
 
+/** Replicas exchange reports every 10 seconds, so on their own they would compact most writes only after the run. */
+async function keepCompacting(servers: readonly Server[], ms: number): Promise<void> {
+  for (const end = performance.now() + ms; performance.now() + COMPACT_MS < end; ) {
+    await delay(COMPACT_MS);
+    await compact(servers);
+  }
+}
+
 interface Shape {
   readonly name: keyof typeof WORKLOADS;
   readonly isLasting: boolean;
@@ -113,9 +123,13 @@ async function ours({ name, isLasting, accepting }: Shape) {
   const storeOf = isLasting ? (worker: number) => lasting[worker] as Store : open;
   await load(open(0));
   await run(WORKLOADS[name], storeOf, WARM_UP_MS);
+  await compact(servers);
   if (accepting > 1) await longestStall(servers);
   const { base } = await statusOf(servers[0] as Server);
-  const measured = await run(WORKLOADS[name], storeOf, BARISTA_MS);
+  const [measured] = await Promise.all([
+    run(WORKLOADS[name], storeOf, BARISTA_MS),
+    keepCompacting(servers, BARISTA_MS),
+  ]);
   const bytes = Math.max(...servers.map(({ pid }) => procBytes(pid, 'RssAnon')));
   const stallMs = accepting > 1 ? await longestStall(servers) : null;
   if ((await statusOf(servers[0] as Server)).base <= base) throw new Error('the run included no compaction');

@@ -1,4 +1,5 @@
 import { compareKeys } from '../../../base/ids.js';
+import { ARCHIVE_KEYS } from '../../../base/limits.js';
 import { countBefore } from '../../../base/maps.js';
 import { VersionVector } from '../model/version-vector.js';
 
@@ -73,6 +74,8 @@ export class DeletedRanges {
 
   /** Records that no key strictly between these two has a value. It absorbs the ranges that it overlaps. */
   add(one: string, other: string, basis: VersionVector): void {
+    // Later scans read both ends as keys, and an end may be any bound that a client has sent.
+    if ([one, other].some((end) => end === '' || end.startsWith(ARCHIVE_KEYS))) return;
     if (one === other || !this.#parts.isCurrent(basis)) return;
     const ranges = this.#ranges;
     let [low, high] = compareKeys(one, other) < 0 ? [one, other] : [other, one];
@@ -143,7 +146,7 @@ export class RunRecorder {
   /** The page begins after `start`. A run of up to `keysMax` keys is not recorded. */
   constructor(ranges: DeletedRanges, start: string | null, keysMax: number) {
     this.#ranges = ranges;
-    this.#from = start;
+    this.#from = start === '' ? null : start;
     this.#keysMax = keysMax;
   }
 

@@ -18,6 +18,7 @@ const INSTALLED = fileURLToPath(new URL('../src/bin/main.cjs', import.meta.url))
 
 /** Long enough for any benchmark, such as a pull of millions of writes. */
 const PATIENCE_MS = 3_600_000;
+const PULL_RETRIES = 100;
 
 /** Lets a server report its memory use after a garbage collection. */
 const MEMORY_PROBE = `data:text/javascript,process.on('message', () => { gc(); process.send(process.memoryUsage()) })`;
@@ -144,13 +145,13 @@ export function statusOf(server: Server): Promise<Status> {
 
 /** Makes `to` pull everything from `from`, and resolves when it is durable. */
 export async function sync(to: Server, from: Server): Promise<void> {
-  failUnlessDone(await stabilize(to, [from.id]));
+  await pullAll(to, [from.id], false);
 }
 
 /** Makes the servers exchange their vectors, and compact the writes that all of them have. */
 export async function compact(servers: readonly Server[]): Promise<void> {
   for (let round = 0; round < 3; round++) {
-    for (const server of servers) failUnlessDone(await stabilize(server, null, true));
+    for (const server of servers) await pullAll(server, null, true);
   }
 }
 
@@ -164,7 +165,11 @@ export function stabilize(
   return promised((done) => server.connection.stabilize(request, PATIENCE_MS, done));
 }
 
-function failUnlessDone({ outcomes }: StabilizeReply): void {
+/** On a busy machine a pull may time out. The next one resumes it. */
+async function pullAll(server: Server, peers: readonly ReplicaId[] | null, compacts: boolean): Promise<void> {
+  let { outcomes } = await stabilize(server, peers, compacts);
+  for (let left = PULL_RETRIES; left > 0 && outcomes.some(({ error }) => error?.code === 'ERR_TIMEOUT'); left--)
+    ({ outcomes } = await stabilize(server, peers, compacts));
   for (const { peer, done, error } of outcomes) {
     if (!done) throw new Error(`the pull from ${peer} did not end: ${error?.code} ${error?.message}`);
   }

@@ -159,8 +159,8 @@ const ALONE_WRITES_MAX = 65_536;
 export function checkTombstones({ states, header }: Recording, findings: Findings): void {
   for (const state of states) {
     if (!state.final || state.stable === 0) continue;
-    // A replica that has never had a peer postpones its first compaction, so that it can join a cluster exactly.
-    if (state.isAlone && state.base === 0 && state.log.length <= (header.aloneWritesMax ?? ALONE_WRITES_MAX)) continue;
+    // A replica that has never had a peer compacts only on request or after the horizon, so that it can join a cluster exactly.
+    if (state.isAlone && state.log.length <= (header.aloneWritesMax ?? ALONE_WRITES_MAX)) continue;
     // Compaction lags by two retry windows and runs at intervals. A tombstone that is one more window older is overdue.
     const limit = state.stable - 3 * header.retryWindow;
     for (const stamped of state.log) {

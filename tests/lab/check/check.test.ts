@@ -419,7 +419,7 @@ describe('the checkers, given a planted fault:', () => {
     test(name, () => expect(planted.broken(retryWindow)).toEqual([check]));
   }
 
-  test('a tombstone at a replica without peers, once it has compacted or its log is full', () => {
+  test('a tombstone at a replica without peers, once its log is full', () => {
     const isOk = (base: number, aloneWritesMax: number): boolean => {
       const { events } = story()
         .write('c', 'k', null, A2)
@@ -427,7 +427,7 @@ describe('the checkers, given a planted fault:', () => {
       const header = { type: 'history', version: 1, tieBreak: 'higher', retryWindow: 10, aloneWritesMax } as const;
       return checkHistory({ header, events }).ok;
     };
-    expect([isOk(0, 1), isOk(1, 1), isOk(0, 0)]).toEqual([true, false, false]);
+    expect([isOk(0, 1), isOk(1, 1), isOk(0, 0)]).toEqual([true, true, false]);
   });
 
   test('an increment that counts twice, or not at all', () => {

@@ -289,10 +289,10 @@ function stateMoment({ at, asOf = ANY_TIME }: StateEvent): NaiveMoment {
 
 function naiveTombstones({ states, header }: NaiveFacts): boolean {
   return states.some(
-    ({ final, stable, log, seen, replica, base }) =>
+    ({ final, stable, log, seen, replica }) =>
       final &&
       stable > 0 &&
-      (base > 0 || seen.some(([, of]) => of !== replica) || log.length > (header.aloneWritesMax ?? 65_536)) &&
+      (seen.some(([, of]) => of !== replica) || log.length > (header.aloneWritesMax ?? 65_536)) &&
       log.some(({ value, stamp }) => value === null && stamp[0] <= stable - 3 * header.retryWindow),
   );
 }

@@ -17,7 +17,7 @@ import { Checkpoint } from './checkpoint.js';
 import { type CheckpointMeta, decodeMeta, NO_CHECKPOINT, NO_STATE, type StoredPart } from './checkpoint-meta.js';
 import { EXPIRING, type Layer } from './layer.js';
 import { Layers } from './layers.js';
-import type { HeldEntry } from './paged-entry.js';
+import { type HeldEntry, PagedEntry } from './paged-entry.js';
 import { presentKeys, walkPresent } from './present.js';
 import { type Change, keyOf, type OperationCodec, OriginDictionary, RecordFormat, readable } from './record-format.js';
 import { readRun } from './run-reader.js';
@@ -123,7 +123,9 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   }
 
   view(key: string): History<Op> {
-    return viewOf(this.#layers.find(key).entry);
+    const { entry } = this.#layers.find(key);
+    // Unlike `viewOf`, this sees only two shapes of entries, which keeps it fast.
+    return entry instanceof PagedEntry ? entry : entry.history;
   }
 
   base(key: string): Write<Op> | null {

@@ -232,7 +232,8 @@ export function findIn<Op>(writes: readonly Write<Op>[], stamp: AcceptStamp): Wr
 
 /** Like `Array.splice`, for more items than a call takes as arguments. */
 export function spliceAll<T>(items: T[], position: number, count: number, added: readonly T[]): T[] {
-  if (added.length <= 1) return items.splice(position, count, ...added);
+  if (added.length === 0) return items.splice(position, count);
+  if (added.length === 1) return items.splice(position, count, added[0] as T);
   const rest = items.splice(position);
   for (const item of added) items.push(item);
   for (let at = count; at < rest.length; at++) items.push(rest[at] as T);

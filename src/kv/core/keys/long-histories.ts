@@ -169,7 +169,9 @@ export class LongHistories<Op, Value> {
   /** A put or delete of the history replaces no write before this accept time. Its own, if it replaces none. */
   replacesFrom({ key, client, acceptTime, spares = 0 }: Write<Op>): number {
     const own = this.indexOf(key)?.clients.get(client);
-    if (own === undefined || own.count > this.#limits.clientTimesMax) return spares;
+    if (own === undefined)
+      return this.#storage.history(key).find((it) => it.client === client)?.acceptTime ?? acceptTime;
+    if (own.count > this.#limits.clientTimesMax) return spares;
     if (own.count === 1) return acceptTime;
     const history = this.#storage.view(key);
     for (let at = countEarlier(history, own.last + 1) - 1, left = own.count; at >= 0; at--) {
@@ -195,7 +197,8 @@ export class LongHistories<Op, Value> {
     const cached = this.#changed(write, position);
     if (cached === undefined) return;
     cached.index.removed(write);
-    if (2 * this.#storage.view(write.key).length < this.#longMin || cached.index.isBloated) this.#cache.delete(write.key);
+    if (2 * this.#storage.view(write.key).length < this.#longMin || cached.index.isBloated)
+      this.#cache.delete(write.key);
     else this.#weigh(write.key, cached);
   }
 

@@ -351,7 +351,7 @@ export class WriteLog<Op, Value> {
   /** Records in a session's put, delete or patch what this replica knows of the key. */
   #withKnowledge(write: Write<Op>, history: History<Op>, after: number): Write<Op> {
     const { key, acceptTime } = write;
-    const index = this.histories.indexOf(key);
+    const index = history.length < this.limits.longWritesMin ? null : this.histories.indexOf(key);
     const known = {
       base: this.baseTime === 0 ? null : this.baseOrTombstone(key),
       history,
@@ -360,7 +360,7 @@ export class WriteLog<Op, Value> {
       takesEffect: (position: number): boolean => this.histories.takesEffect(key, position),
       spared: Math.min(this.ledger.sparedBy(write), acceptTime - 1),
       othersAfter: index === null ? undefined : Math.max(index.lastOperation, index.clients.get(write.client).last),
-      releases: index?.largeValues !== 0,
+      releases: history.length > 1 && this.#mayHaveLargeValue(key, history),
     };
     return withCausality(write, causalityOf(this, known, write, Math.min(after, acceptTime)));
   }
@@ -688,14 +688,20 @@ export class WriteLog<Op, Value> {
   /** Drops the values that writes at or after `from` have permanently overwritten. */
   #dropValues(key: string, from: number): void {
     const history = this.storage.view(key);
-    if (history.length < 2 || this.rules.readings !== undefined || this.histories.indexOf(key)?.largeValues === 0)
-      return;
+    if (history.length < 2 || this.rules.readings !== undefined || !this.#mayHaveLargeValue(key, history)) return;
     const positions = overwrittenSince(history, from, this.seen, this.rules);
     if (positions.length === 0 || !this.options.areMembersCurrent()) return;
     for (const position of positions) {
       const write = this.storage.view(key).at(position) as Write<Op>;
       this.exchange({ ...write, operation: this.rules.machine.emptied(write.operation), valueDropped: true }, position);
     }
+  }
+
+  /** Most histories are short, and have only small values. */
+  #mayHaveLargeValue(key: string, history: History<Op>): boolean {
+    const { longWritesMin, keptBytesMax } = this.limits;
+    if (history.length >= longWritesMin) return this.histories.indexOf(key)?.largeValues !== 0;
+    return this.storage.history(key).some(({ operation }) => this.rules.machine.sizeOf(operation) > keptBytesMax);
   }
 
   /** Restores the dropped value of a write from another copy of its operation. */

@@ -168,9 +168,11 @@ export class Layers<Op> {
   /** Replaces `count` writes from `position` on by `added`, in an entry of the live layer. Returns those writes. */
   splice(entry: HeldEntry<Op>, position: number, count: number, added: Write<Op>[]): readonly Write<Op>[] {
     if (entry instanceof PagedEntry) return entry.splice(position, count, added, this.#live);
-    if (entry.history.length > 0) return spliceAll(entry.history, position, count, added);
+    const { history } = entry;
+    if (position < history.length) return spliceAll(history, position, count, added);
     // Inserting into an empty array would over-allocate, and most keys have one write.
-    entry.history = added;
+    if (history.length === 0) entry.history = added;
+    else for (const write of added) history.push(write);
     return [];
   }
 

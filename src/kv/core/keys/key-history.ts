@@ -18,6 +18,9 @@ import { droppedAt, needsReplay, replayOf } from './trail.js';
 
 /** The position of `stamp` in `history`, or its insertion point. */
 export function positionOf<Op>(history: History<Op>, stamp: AcceptStamp, order: StampOrder): number {
+  const { length } = history;
+  // Most received writes follow all others.
+  if (length === 0 || order(history.at(length - 1) as AcceptStamp, stamp) < 0) return length;
   let at = countEarlier(history, stamp.acceptTime);
   while (at < history.length && order(history.at(at) as AcceptStamp, stamp) < 0) at += 1;
   return at;

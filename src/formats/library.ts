@@ -4,6 +4,8 @@ import { formatOfName, isSeparator } from './entry.js';
 import type { FileStore } from './file-store.js';
 import type { Observer } from './observer.js';
 
+export type { FileStore };
+
 /* `barista dump` and `barista load` for programs. The parsers are loaded on first use. */
 
 export interface FileOptions {

@@ -1,7 +1,7 @@
-import { json } from 'barista';
-import { createCluster } from 'barista/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
+import { json } from '../../src/client/session/json-codec.js';
+import { createCluster } from '../../src/testing/library.js';
 
 /* What an application can do with a conflict or a problem. */
 

@@ -1,6 +1,6 @@
-import { json } from 'barista';
-import { createCluster } from 'barista/testing';
 import difference from 'lodash/difference.js';
+import { json } from '../../src/client/session/json-codec.js';
+import { createCluster } from '../../src/testing/library.js';
 
 /*
  * Ana and Ben edit one record, while Ana is cut off. The judge knows only the story, and what the public API shows in the

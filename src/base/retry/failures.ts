@@ -42,6 +42,22 @@ export function isUnreachable(code: ErrorCode): boolean {
   return code === 'ERR_CONN' || code === 'ERR_TIMEOUT';
 }
 
+/** The errors with which another replica, a replica of another cluster, or another program answers a peer's call. */
+const OF_STRANGERS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'ERR_IDENTITY',
+  'ERR_CLUSTER_MISMATCH',
+  'ERR_VERSION_MISMATCH',
+  'ERR_TLS',
+  'ERR_PROTOCOL',
+  'ERR_FRAME_TOO_LARGE',
+  'ERR_UNKNOWN_METHOD',
+]);
+
+/** True if the peer may not be at the address that was called: nothing responded there, or something else may have. */
+export function mayBeElsewhere(code: ErrorCode | null): boolean {
+  return code !== null && (isUnreachable(code) || OF_STRANGERS.has(code));
+}
+
 /** True if the same replica is likely to serve the same request shortly. */
 export function isTransient(code: ErrorCode): boolean {
   return isUnreachable(code) || code === 'ERR_OVERLOADED';

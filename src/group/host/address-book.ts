@@ -1,4 +1,4 @@
-import type { Address } from '../../base/address.js';
+import { type Address, isSameAddress } from '../../base/address.js';
 import type { MemberEntry, Members } from '../raft/entry.js';
 import type { GroupMember, MemberAddress } from './calls.js';
 
@@ -172,10 +172,6 @@ export function membersOf(members: readonly GroupMember[]): Members {
       { part, name: JSON.stringify([replica, host, port]) },
     ]),
   );
-}
-
-export function isSameAddress(a: Address, b: Address): boolean {
-  return a.host === b.host && a.port === b.port;
 }
 
 function nextMove(moves: number): number {

@@ -1,4 +1,4 @@
-import type { Address } from '../../base/address.js';
+import { type Address, isSameAddress } from '../../base/address.js';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import { decodeCommand, GROUP_VERSION } from '../machine/group-codec.js';
@@ -7,7 +7,7 @@ import type { OrderName } from '../raft/election-policy.js';
 import type { MemberEntry, MemberNumber } from '../raft/entry.js';
 import type { Message } from '../raft/message.js';
 import { decodeHeader, decodeMessages, encodeMessages, type Header } from '../raft/message-codec.js';
-import { type AddressBook, isSameAddress } from './address-book.js';
+import type { AddressBook } from './address-book.js';
 import type {
   GroupCallName,
   GroupCalls,

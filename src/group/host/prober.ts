@@ -1,10 +1,10 @@
-import { type Address, formatAddress } from '../../base/address.js';
+import { type Address, formatAddress, isSameAddress } from '../../base/address.js';
 import type { Log } from '../../base/log.js';
 import type { Done } from '../../base/outcome.js';
 import type { Cancel, Timers } from '../../base/time.js';
 import { GROUP_VERSION } from '../machine/group-codec.js';
 import type { MemberEntry, MemberNumber } from '../raft/entry.js';
-import { AddressBook, isSameAddress } from './address-book.js';
+import { AddressBook } from './address-book.js';
 import type { Probe } from './calls.js';
 import type { GroupHost } from './host.js';
 import type { Contacts, Locate } from './ports.js';

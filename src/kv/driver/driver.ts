@@ -1,3 +1,4 @@
+import { isSameAddress } from '../../base/address.js';
 import { BaristaError, type ErrorCode } from '../../base/errors.js';
 import { nextSuffixedId, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -407,7 +408,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     if (incarnation !== null && this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
     if (incarnation !== null) this.#replica.meet(originOf(peer, incarnation));
     this.#gate.changed('claims');
-    if (old === undefined || old.address.host !== address.host || old.address.port !== address.port) {
+    if (old === undefined || !isSameAddress(old.address, address)) {
       this.#links.delete(peer);
       old?.close();
       this.bundles.cut(peer);

@@ -1,14 +1,16 @@
-import { type Address, formatAddress } from '../../base/address.js';
-import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
+import { type Address, formatAddress, isSameAddress } from '../../base/address.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
+import { mayBeElsewhere } from '../../base/retry/failures.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import type { LinkAsker, LinkRequest, LinkStatus, Status, UnlinkRequest } from '../core/messages/admin.js';
-import type { AdminConnection, LinkStore } from '../core/ports/connections.js';
+import type { AdminConnection, LinkStore, StoredLinks } from '../core/ports/connections.js';
 import type { KvOperation } from '../machine/kv.js';
-import type { Driver } from './driver.js';
+import type { Driver, LinkView } from './driver.js';
 import { BACKOFF_MS_MAX } from './link/schedule.js';
+import { PeerAddresses } from './peer-addresses.js';
 
 /** How long a peer may take to answer, in milliseconds. */
 const TIMEOUT_MS = 15_000;
@@ -27,15 +29,6 @@ const PROBE_MS_MAX = 60_000;
 const DUPLICATE_AFTER_CHECKS = 2;
 /** The delay before an unreachable peer is tried again. It doubles each time, up to the link's maximum. */
 const RETRY_MS = 100;
-
-/** The errors with which a peer's pull ends if it did not reach this replica at the address that the peer uses. */
-const UNREACHABLE: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>([
-  'ERR_CONN',
-  'ERR_TIMEOUT',
-  'ERR_IDENTITY',
-  'ERR_CLUSTER_MISMATCH',
-  'ERR_PROTOCOL',
-]);
 
 /** The calls that the keeper makes to a replica at an address. */
 export type ReachedPeer = Pick<AdminConnection<KvOperation, Uint8Array>, 'status' | 'link' | 'close'>;
@@ -69,7 +62,9 @@ interface Kept {
   /** The id of the replica that was last found there; null before the first contact. */
   id: ReplicaId | null;
   /** The possible addresses of the peer. They are tried in turn while the link does not work. */
-  addresses: readonly Address[];
+  readonly addresses: PeerAddresses;
+  /** The link that was in use when the peer was last found at one of `addresses`. */
+  confirmedFor: LinkView | undefined;
   /** True if the peer is named at each start of the replica. */
   readonly isNamed: boolean;
   /** Who requested the link at run time; null if it is only configured, and so need not be stored. */
@@ -101,18 +96,19 @@ export class LinkKeeper {
     const named = new Set(peers.map(({ id }) => id));
     this.#cut = new Set(cut.filter((id) => !named.has(id)));
     for (const { address, id } of peers) {
-      const stored = links.find(({ peer }) => peer === id)?.address;
-      const addresses = stored === undefined || isSame(stored, address) ? [address] : [address, stored];
+      const stored = links.find(({ peer }) => peer === id);
       // The replica waits for named peers as for linked ones. If it knew a peer only by its address after a restart,
       // retiring that peer could not end the wait, and nothing would be compacted again.
-      const known = id ?? met.find((one) => isSame(one.address, address))?.peer ?? null;
+      const known = id ?? met.find((one) => isSameAddress(one.address, address))?.peer ?? null;
       driver.peers.add(known ?? formatAddress(address));
-      this.#add({ expectedId: id, id: known, addresses, isNamed: true, by: stored === undefined ? null : 'peer' });
+      const addresses = addressesOf(stored, address);
+      this.#add({ expectedId: id, id: known, addresses, isNamed: true, by: stored?.by ?? null });
     }
-    for (const { peer, address, by } of links) {
+    for (const stored of links) {
+      const { peer, address, by } = stored;
       if (named.has(peer) || peer === this.#id) continue;
       driver.link({ peer, address, incarnation: null }, () => undefined);
-      this.#add({ expectedId: peer, id: peer, addresses: [address], isNamed: false, by });
+      this.#add({ expectedId: peer, id: peer, addresses: addressesOf(stored), isNamed: false, by });
     }
   }
 
@@ -170,14 +166,11 @@ export class LinkKeeper {
     this.#parts.driver.link({ peer, address, incarnation }, (linked) => {
       if (!linked.ok) return done(linked);
       this.#cut.delete(peer);
-      let kept = [...this.#kept].find(({ id }) => id === peer);
-      if (kept === undefined) {
-        kept = this.#add({ expectedId: peer, id: peer, addresses: [address], isNamed: false, by });
-      } else {
-        kept.addresses = [address, ...kept.addresses.filter((other) => !isSame(other, address))].slice(0, 2);
-        if (kept.by !== 'operator') kept.by = by;
-        kept.failures = kept.calm = kept.unknown = 0;
-      }
+      const addresses = new PeerAddresses({ latest: address });
+      const kept = this.#keptAs(peer) ?? this.#add({ expectedId: peer, id: peer, addresses, isNamed: false, by });
+      kept.addresses.give(address, by === 'operator');
+      if (kept.by !== 'operator') kept.by = by;
+      kept.failures = kept.calm = kept.unknown = 0;
       this.#interrupt(kept);
       // A peer that asks for a link knows this replica, so the first check can wait.
       if (by === 'peer') this.#lookAfter(kept, PROBE_MS);
@@ -188,7 +181,7 @@ export class LinkKeeper {
 
   #add(peer: Pick<Kept, 'expectedId' | 'id' | 'addresses' | 'isNamed' | 'by'>): Kept {
     const begun = { failures: 0, calm: 0, unknown: 0, cancel: null, reached: null, closed: false };
-    const kept: Kept = { ...peer, ...begun };
+    const kept: Kept = { confirmedFor: undefined, ...peer, ...begun };
     this.#kept.add(kept);
     this.#lookAfter(kept, 0);
     return kept;
@@ -214,11 +207,11 @@ export class LinkKeeper {
   }
 
   #save(): ReturnType<typeof succeed<void>> {
-    const links = [...this.#kept].flatMap(({ id: peer, addresses: [address], by }) => {
-      return peer === null || address === undefined || by === null ? [] : [{ peer, address, by }];
-    });
+    const links = [...this.#kept].flatMap(({ id: peer, addresses, by }) =>
+      peer === null || by === null ? [] : [{ peer, ...addresses.stored, by }],
+    );
     const met = [...this.#kept].flatMap(({ expectedId, id: peer, addresses }) =>
-      expectedId !== null || peer === null ? [] : addresses.map((address) => ({ peer, address })),
+      expectedId !== null || peer === null ? [] : [{ peer, address: addresses.first }],
     );
     try {
       this.#parts.store.save({ links, cut: [...this.#cut], ...(met.length === 0 ? {} : { met }) });
@@ -235,38 +228,70 @@ export class LinkKeeper {
   }
 
   #look(kept: Kept): void {
-    const { driver, reach } = this.#parts;
     if (kept.reached !== null) return;
-    const link = kept.id === null ? undefined : driver.linkTo(kept.id);
-    if (
-      link?.contact.oneWay === 'in' ||
-      (link?.contact.works === true && (link.contact.oneWay === 'out' || link.contact.wasAsked(ASKED_MS)))
-    ) {
+    const addresses = this.#toTry(kept);
+    if (addresses.length === 0) {
       kept.failures = kept.calm = kept.unknown = 0;
       return this.#lookAfter(kept, CHECK_MS);
     }
-    const { addresses, failures } = kept;
-    const address = link?.contact.works === true ? link.address : (addresses[failures % addresses.length] as Address);
-    const reached = reach(address);
+    const address = addresses[kept.failures % addresses.length] as Address;
+    const reached = this.#parts.reach(address);
     kept.reached = reached;
     reached.status(TIMEOUT_MS, (outcome) => {
       if (kept.reached !== reached) return;
       if (!outcome.ok) return this.#looked(kept, outcome.error);
       const wrong = this.#wrongAt(address, outcome.value, kept.expectedId);
-      if (wrong !== null) return this.#looked(kept, wrong);
-      this.#connected(kept, address, outcome.value, reached);
+      if (wrong === null) return this.#connected(kept, address, outcome.value, reached);
+      if (wrong.code === 'ERR_IDENTITY') this.#foundInstead(kept, address, outcome.value.origin);
+      this.#looked(kept, wrong);
     });
+  }
+
+  /** The addresses at which to examine the peer, in turn; none if there is nothing to repair. */
+  #toTry({ id, expectedId, addresses, confirmedFor }: Kept): readonly Address[] {
+    const link = id === null ? undefined : this.#parts.driver.linkTo(id);
+    if (link === undefined) return addresses.all;
+    const { contact } = link;
+    const others = addresses.all.filter((address) => !isSameAddress(address, link.address));
+    // The link tries its own address. The operator's may work again, and is needed once the peer cannot connect.
+    if (contact.oneWay === 'in') return others;
+    if (!contact.works) return addresses.all;
+    // The operator asked for any replica at the address, and the one that was there is now reached elsewhere.
+    if (expectedId === null && others.length > 0 && confirmedFor !== link) return others;
+    return contact.oneWay === 'out' || contact.wasAsked(ASKED_MS) ? [] : [link.address];
+  }
+
+  /** Handles another linked peer at an address of `kept`. The two may have swapped their addresses. */
+  #foundInstead(kept: Kept, address: Address, origin: Origin): void {
+    const peer = replicaIdOf(origin);
+    const [other, link] = [this.#keptAs(peer), this.#parts.driver.linkTo(peer)];
+    if (other === undefined || link === undefined) return;
+    const formerly = other.addresses.given.filter((one) => !isSameAddress(one, address));
+    if (formerly.length > 0) kept.addresses.guess(formerly);
+    if (link.contact.works || isSameAddress(link.address, address)) return;
+    this.#take({ peer, address, incarnation: incarnationOf(origin) }, 'peer', () => undefined);
+  }
+
+  #keptAs(peer: ReplicaId): Kept | undefined {
+    return [...this.#kept].find(({ expectedId }) => expectedId === peer);
   }
 
   /** Handles the status of a peer that was found at the address: links it, and repairs its link to this replica. */
   #connected(kept: Kept, address: Address, { origin, seen, links }: Status, reached: ReachedPeer): void {
     const { driver, reachedFrom } = this.#parts;
     const peer = replicaIdOf(origin);
-    if (kept.id !== null && kept.id !== peer) driver.unlink({ peer: kept.id }, () => undefined);
-    const isNew = kept.id !== peer;
+    const { id: former } = kept;
     kept.id = peer;
-    // If this fails, the replica merely waits for the address again after its next start.
-    if (isNew) this.#save();
+    if (former !== null && ![...this.#kept].some(({ id }) => id === former)) {
+      driver.unlink({ peer: former }, () => undefined);
+    }
+    const isGuess = kept.expectedId !== null && !kept.addresses.given.some((one) => isSameAddress(one, address));
+    if (isGuess) {
+      kept.addresses.give(address, false);
+      kept.by ??= 'peer';
+    }
+    // If this fails, the replica merely looks for the peer again after its next start.
+    if (former !== peer || isGuess) this.#save();
     const theirs = links.find((link) => link.peer === this.#id);
     kept.unknown = theirs === undefined ? kept.unknown + 1 : 0;
     if (!kept.isNamed && kept.by === 'peer' && kept.unknown > 2) {
@@ -278,7 +303,8 @@ export class LinkKeeper {
     const works = link?.contact.works === true;
     driver.link({ peer, address: works ? link.address : address, incarnation: incarnationOf(origin) }, (linked) => {
       if (!linked.ok) return this.#looked(kept, linked.error);
-      for (const known of kept.addresses) driver.peers.delete(formatAddress(known));
+      kept.confirmedFor = driver.linkTo(peer);
+      for (const known of kept.addresses.all) driver.peers.delete(formatAddress(known));
       // A peer that cannot reach this replica shows its vector only here.
       driver.heardOf(peer, seen);
       // The peer's link works, and yet the peer has no writes from here: its link leads to another machine with this
@@ -288,7 +314,7 @@ export class LinkKeeper {
       reachedFrom(address, (found) => {
         if (kept.reached !== reached) return;
         if (!found.ok) return this.#looked(kept, found.error);
-        if (theirs !== undefined && isSame(theirs.address, found.value)) {
+        if (theirs !== undefined && isSameAddress(theirs.address, found.value)) {
           if (driver.linkTo(peer)?.contact.oneWay !== 'out') driver.startPushing(peer);
           return this.#looked(kept, null);
         }
@@ -323,10 +349,10 @@ export class LinkKeeper {
     }
     unmetBecause.set(nameOf(kept), error);
     // An existing link reports an unreachable peer itself.
-    const isTold = UNREACHABLE.has(error.code) && kept.id !== null && this.#parts.driver.linkTo(kept.id) !== undefined;
+    const isTold = mayBeElsewhere(error.code) && kept.id !== null && this.#parts.driver.linkTo(kept.id) !== undefined;
     const isRetired = kept.id !== null && this.#parts.driver.isRetired(kept.id);
     if (kept.failures === 0 && !isTold && !isRetired) {
-      const peer = formatAddress(kept.addresses[0] as Address);
+      const peer = formatAddress(kept.addresses.first);
       this.#parts.log.warn(
         { code: error.code, peer },
         `cannot link the replica at ${peer} yet, retrying: ${error.message}`,
@@ -376,16 +402,17 @@ export class LinkKeeper {
   }
 }
 
+function addressesOf(stored: StoredLinks['links'][number] | undefined, named?: Address): PeerAddresses {
+  const linked = stored?.by === 'operator' ? (stored.linked ?? stored.address) : undefined;
+  return new PeerAddresses({ named, linked, latest: stored?.address });
+}
+
 /** The name under which the driver waits for a peer that was not met yet. */
 function nameOf({ expectedId, addresses }: Kept): string {
-  return expectedId ?? formatAddress(addresses[0] as Address);
+  return expectedId ?? formatAddress(addresses.first);
 }
 
 /** True if the peer's link does not lead to this replica, as far as the peer can tell. */
 function isLost({ lastError, oneWay }: LinkStatus): boolean {
-  return oneWay === 'in' || UNREACHABLE.has(lastError);
-}
-
-function isSame(a: Address, b: Address): boolean {
-  return a.host === b.host && a.port === b.port;
+  return oneWay === 'in' || mayBeElsewhere(lastError);
 }

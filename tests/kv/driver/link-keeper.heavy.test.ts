@@ -22,6 +22,7 @@ const OFTEN = { antiEntropyMs: 1_000, heartbeatMs: HEARTBEAT_MS, compactMs: 10_0
 interface Kept extends Node {
   readonly keeper: LinkKeeper;
   readonly store: LinkStore;
+  readonly data: MemoryStorage<KvOperation>;
 }
 
 let world: World;
@@ -50,8 +51,9 @@ function start(
   found: Address | null = null,
   store = storeOf(),
   data = new MemoryStorage<KvOperation>(kvOperationCodec),
+  machine = id,
 ): Kept {
-  const node = world.start(id, settings, terms, null, data);
+  const node = world.start(id, settings, terms, null, data, machine);
   const { driver, host } = node;
   const { process, address } = host;
   for (const { id: peer, address: at } of peers) {
@@ -76,7 +78,7 @@ function start(
   const direct = own.link;
   own.link = (request: LinkRequest, done: Done<void>) =>
     request.by === undefined ? direct(request, done) : keeper.link(request, done);
-  return { ...node, keeper, store };
+  return { ...node, keeper, store, data };
 }
 
 const at = (node: Node, id = true): Peer => ({ id: id ? node.id : null, address: node.host.address });
@@ -181,6 +183,92 @@ describe('a link', () => {
     const request = { peer: a.id, address: NOWHERE, incarnation: 1, by: 'peer' } as const;
     expect(world.answer<void>((done) => b.keeper.link(request, done))).toMatchObject({ ok: true });
     expect(world.status(b).links).toMatchObject([{ address: a.host.address }]);
+  });
+});
+
+describe('a link whose address leads to another replica', () => {
+  function stop(...nodes: Kept[]): void {
+    for (const { keeper, driver, host } of nodes) {
+      keeper.close();
+      driver.close();
+      host.end();
+    }
+  }
+
+  /** Starts a stopped replica at the address of `machine`. */
+  function restart(node: Kept, machine: string, peers: readonly Peer[] = [], found: Address | null = null): Kept {
+    world.network.host(machine).start();
+    return start(node.id, peers, found, node.store, node.data, machine);
+  }
+
+  test.each(['the hub itself', 'a till'])('becomes a one-way link if that is %s', (owner) => {
+    const hub = start('hub', []);
+    const till = start('till', [at(hub)]);
+    const van = start('van', [at(hub)], (owner === 'a till' ? till : hub).host.address);
+    world.sleep(10_000);
+    exchange(hub, van, 'k');
+    expect(world.status(hub).links.find(({ peer }) => peer === 'van')).toMatchObject({ lastError: null, oneWay: 'in' });
+  });
+
+  test.each([
+    ['by id', true, 0],
+    ['by id', true, 120_000],
+    ['only by address', false, 0],
+    ['only by address', false, 120_000],
+  ])('follows a swap of peers that are named %s, and cannot connect (%s, %i ms apart)', (_, byId, apartMs) => {
+    const [one, two] = [start('one', []), start('two', [])];
+    const hub = start('hub', [at(one, byId), at(two, byId)], NOWHERE);
+    world.sleep(10_000);
+    stop(one, two);
+    const first = restart(one, 'two');
+    world.sleep(apartMs);
+    const second = restart(two, 'one');
+    world.sleep(120_000);
+    exchange(hub, first, 'k');
+    exchange(hub, second, 'l');
+  });
+
+  test.each([
+    ['at the start', false],
+    ['at the start', true],
+    ['at run time', false],
+    ['at run time', true],
+  ])('returns to the address that the operator gave %s (restart: %s)', (when, restarts) => {
+    const till = start('till', []);
+    const peers = when === 'at the start' ? [at(till)] : [];
+    let hub = start('hub', peers);
+    const request = { peer: till.id, address: till.host.address, incarnation: null, by: 'operator' } as const;
+    if (peers.length === 0) world.answer<void>((done) => hub.keeper.link(request, done));
+    world.sleep(10_000);
+    // The till visits two other networks, and then returns without its links.
+    let away = till;
+    for (const port of [60_001, 60_002]) {
+      stop(away);
+      away = restart(away, `away${port}`, [], { ...NOWHERE, port });
+      world.sleep(20_000);
+      exchange(hub, away, `k${port}`);
+    }
+    stop(away);
+    if (restarts) {
+      stop(hub);
+      hub = restart(hub, 'hub', peers);
+    }
+    const back = restart({ ...away, store: storeOf() }, 'till');
+    world.sleep(180_000);
+    exchange(hub, back, 'l');
+  });
+
+  test("leaves a one-way link when the operator's address works again", () => {
+    const till = start('till', [], NOWHERE);
+    const hub = start('hub', [at(till)]);
+    world.sleep(10_000);
+    world.network.hide(till.host);
+    world.sleep(600_000);
+    expect(waysOf(hub)).toEqual([[[null, 'in']]]);
+    till.host.isHidden = false;
+    world.sleep(60_000);
+    expect(world.status(hub).links).toMatchObject([{ address: till.host.address, lastError: null }]);
+    expect(waysOf(hub)).toEqual([[[null, null]]]);
   });
 });
 

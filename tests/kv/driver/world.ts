@@ -71,9 +71,10 @@ export class World {
     terms = TERMS,
     maxDriftMs: number | null | 'default' = null,
     storage: FlushedStorage<KvOperation> = new MemoryStorage(kvOperationCodec),
+    machine = id,
   ): Node {
     const say = (_fields: LogFields, message: string): void => void this.said.push(`${id}: ${message}`);
-    const host = this.network.host(id);
+    const host = this.network.host(machine);
     const driver = startReplica(host, {
       origin: originOf(id as ReplicaId, 1),
       terms,

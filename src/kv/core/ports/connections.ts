@@ -7,7 +7,13 @@ import type { Answering, Asking } from '../messages/calls.js';
 
 /** The links that a replica remembers. */
 export interface StoredLinks {
-  readonly links: readonly { readonly peer: ReplicaId; readonly address: Address; readonly by: LinkAsker }[];
+  readonly links: readonly {
+    readonly peer: ReplicaId;
+    readonly address: Address;
+    readonly by: LinkAsker;
+    /** The address that the operator gave, if the peer has given another since. */
+    readonly linked?: Address;
+  }[];
   /** The peers that an operator unlinked. */
   readonly cut: readonly ReplicaId[];
   /** The replicas that were last found at the peers that are configured only by address. */

@@ -1,7 +1,7 @@
 import { BaristaError, type ErrorCode } from '../../../base/errors.js';
 import type { ReplicaId } from '../../../base/ids.js';
 import { HeldPoll } from '../../../base/long-poll.js';
-import { isUnreachable } from '../../../base/retry/failures.js';
+import { mayBeElsewhere } from '../../../base/retry/failures.js';
 import type { OneWay } from '../../core/messages/admin.js';
 import type { Drift } from '../../core/messages/messages.js';
 import type { DriverContext } from '../context.js';
@@ -14,15 +14,8 @@ const PRESENT_MS = 60_000;
 /** The longest interval between the pulls of an idle link, in milliseconds. */
 export const IDLE_PULL_MS_MAX = 30 * 60_000;
 
-/** The errors, besides those of an unreachable peer, that last until an operator acts. */
-const REJECTIONS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  'ERR_NOT_LINKED',
-  'ERR_IDENTITY',
-  'ERR_CLUSTER_MISMATCH',
-  'ERR_PROTOCOL',
-  'ERR_TLS',
-  'ERR_DENIED',
-]);
+/** The errors with which the peer itself rejects the link until an operator acts. */
+const REJECTIONS: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>(['ERR_NOT_LINKED', 'ERR_DENIED']);
 
 /** What the last exchanges with a peer say about it: whether it can be reached, and whether it can reach this replica. */
 export class Contact {
@@ -63,7 +56,8 @@ export class Contact {
   /** The side that carries the writes of both; null if each side pulls, or if that is not known yet. */
   get oneWay(): OneWay | null {
     if (this.pushes) return 'out';
-    const isUnreached = this.#lastError !== null && isUnreachable(this.#lastError);
+    // The private address of a peer behind NAT may belong to another machine in this network.
+    const isUnreached = mayBeElsewhere(this.#lastError);
     const isPushed = this.#peerPushedAt !== null && this.#now - this.#peerPushedAt < 2 * IDLE_PULL_MS_MAX;
     return isUnreached && isPushed && this.wasAsked(PRESENT_MS) ? 'in' : null;
   }
@@ -76,7 +70,7 @@ export class Contact {
   /** True if the last pull failed for a reason that a prompt retry is unlikely to remove. */
   get isFailing(): boolean {
     const { lastError } = this;
-    return lastError !== null && (isUnreachable(lastError) || REJECTIONS.has(lastError));
+    return mayBeElsewhere(lastError) || REJECTIONS.has(lastError);
   }
 
   /** Records that the peer pulls, so that nothing need be pushed to it. */

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Address } from '../../../base/address.js';
 import { checkId } from '../../../base/checks.js';
 import { BaristaError } from '../../../base/errors.js';
 import { codeOf, fileFailure } from '../../../disk/node/file-failure.js';
@@ -38,13 +39,16 @@ export function linksFile(path: string): LinkStore {
 function parsed(text: string): StoredLinks | null {
   try {
     const { links, cut, met } = JSON.parse(text) as StoredLinks;
-    const isWhole = [...links, ...(met ?? [])].every(({ peer, address: { host, port } }) => {
-      const isAddress = typeof host === 'string' && host !== '' && Number.isInteger(port) && port > 0 && port <= 65_535;
-      return checkId(peer) === null && isAddress;
-    });
+    const isWhole =
+      [...links, ...(met ?? [])].every(({ peer, address }) => checkId(peer) === null && isAddress(address)) &&
+      links.every(({ linked }) => linked === undefined || isAddress(linked));
     const isAsked = links.every(({ by }) => by === 'operator' || by === 'peer');
     return isWhole && isAsked && cut.every((id) => checkId(id) === null) ? { links, cut, ...(met && { met }) } : null;
   } catch {
     return null;
   }
+}
+
+function isAddress({ host, port }: Address): boolean {
+  return typeof host === 'string' && host !== '' && Number.isInteger(port) && port > 0 && port <= 65_535;
 }

@@ -278,8 +278,8 @@ export class LinkedCluster implements Cluster {
   ): Promise<WriteResult> {
     if (this.devices.has(clientId)) {
       await this.devices.sync(clientId);
-      await this.devices.get(clientId).write(parts);
-      return this.devices.sync(clientId);
+      const remarks = await this.devices.get(clientId).write(parts);
+      return [...remarks, ...((await this.devices.sync(clientId)) ?? [])];
     }
     const { client, connections } = this.#client(clientId);
     const isLinked = connections.size > 0;

@@ -11,7 +11,9 @@ import { fromWire, fromWireError, isUnder, outermost, toWire } from '../src/devi
 import type { BatchPart } from '../src/kv/core/messages/messages.js';
 import { checkOperation, type KvOperation } from '../src/kv/machine/kv.js';
 import { checkParts } from '../src/kv/machine/kv-batch.js';
+import { describeMismatch, mayMismatch } from '../src/kv/machine/type-mismatch.js';
 import { memoryPort, randomOf } from './device-port.js';
+import { describeNoEffect } from './format.js';
 import type { DeviceProblem, GetResult } from './results.js';
 import type { DevicePlatform, ReplicaHandle, World } from './world.js';
 
@@ -84,18 +86,26 @@ export class ScriptedDevice {
     return this.#world.answer((done) => this.#core.follow('remove', [prefix], done));
   }
 
-  /** Stores a write or batch in the outbox. */
-  async write(parts: readonly BatchPart<KvOperation>[]): Promise<void> {
+  /** Stores a write or batch in the outbox. Resolves with a remark on each part that cannot apply to the value shown. */
+  async write(parts: readonly BatchPart<KvOperation>[]): Promise<readonly string[]> {
     const [only] = parts;
     const wrong =
       parts.length === 1 && only ? (checkKey(only.key) ?? checkOperation(only.operation)) : checkParts(parts);
     if (wrong !== null) throw wrong;
     if (parts.some(({ key }) => isReservedKey(key))) throw new BaristaError('ERR_INVALID_KEY', 'the key is reserved');
+    const remarks: string[] = [];
+    for (const { key, operation } of parts) {
+      const shown = mayMismatch(operation) ? await this.get(key) : null;
+      if (shown === null || shown.kind === 'ERR_NOT_LOADED') continue;
+      const why = describeMismatch(operation, shown.kind === 'found' ? shown.value : undefined);
+      if (why !== null) remarks.push(describeNoEffect(key, why));
+    }
     const operations = parts.map(({ key, operation }) => [key, toWire(operation)] as const);
     // Devices tell time in milliseconds, and the order of the script must decide which put is later.
     await this.#world.sleep(2);
     await this.#world.answer<number>((done) => this.#core.write(operations, done));
     await this.#world.sleep(2);
+    return remarks;
   }
 
   async get(key: string): Promise<GetResult> {

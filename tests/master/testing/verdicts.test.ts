@@ -16,6 +16,8 @@ describe('a command that does not do what it was asked', () => {
     [TWO, 'breakConnection c b', 'expectRemark never linked'],
     [TWO, 'resume b', 'expectRemark never paused'],
     [TWO, 'increment c k 1', 'expectRemark no effect on "k"'],
+    [`${TWO};joinDevice d a k`, 'increment d k 1', 'expectRemark no effect on "k"'],
+    [`${TWO};joinDevice d a k;breakConnection d a`, 'batch d "addToSet k m"', 'expectRemark no effect on "k"'],
     [`${TWO};initGroup a b`, 'putAgreedIf c k 7 v', 'expectRemark no effect'],
     [`${TWO};initGroup a b;killServer b`, 'getAgreed c k', 'expect k:ERR_NO_MAJORITY'],
     [MOVED, 'put c l v', 'expect l:ERR_DEP'],

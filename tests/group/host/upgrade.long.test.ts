@@ -1,6 +1,11 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { releaseWithFormat3, releaseWithGroups, releaseWithSkips } from '../../system/releases/released.js';
+import {
+  releaseWithFormat3,
+  releaseWithFormat5,
+  releaseWithGroups,
+  releaseWithSkips,
+} from '../../system/releases/released.js';
 import { IDS, Site } from '../../system/runbooks/site.js';
 
 /* A group beside members of earlier releases. The first release of 0.1.0 had no groups. */
@@ -12,6 +17,7 @@ test.each([
   ['0.1.0', releaseWithGroups],
   ['0.2.0', releaseWithFormat3],
   ['0.3.0', releaseWithSkips],
+  ['0.4.0', releaseWithFormat5],
 ])(
   'a group of %s keeps its keys and nodes, and accepts writes, while its members are upgraded one by one',
   async (_, release) => {

@@ -7,8 +7,8 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
 /**
  * Unpacks the command line of a release where it finds its dependencies. Returns its path.
- * The archive has that release's `main.cjs` and `main-code.cjs` of `dist/src/bin`, and for c795b88 and 77bfd423
- * `sql-process.js`.
+ * The archive has that release's `main.cjs` and `main-code.cjs` of `dist/src/bin`, and for c795b88, 77bfd423 and
+ * 613ecd47 `sql-process.js`.
  */
 function unpacked(commit: string, archive = 'barista', file = 'dist/src/bin/main.cjs'): string {
   const folder = folderInPackage(commit);
@@ -29,6 +29,11 @@ export function releaseWithFormat3(): string {
 /** Release 0.3.0 (77bfd423), the last that restamped writes, and the only one with skips. */
 export function releaseWithSkips(): string {
   return unpacked('77bfd423');
+}
+
+/** Release 0.4.0 (613ecd47), the last with data directory format 5, which keeps each history in one record. */
+export function releaseWithFormat5(): string {
+  return unpacked('613ecd47');
 }
 
 /** `barista/device` of release 63b92299: its `library.ts` for a platform, bundled by esbuild. 77bfd423 has only `node`. */

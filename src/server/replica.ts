@@ -294,6 +294,7 @@ export async function startReplica(
           postgresBackups: () => postgres?.backups ?? null,
           databases,
         });
+  certificates?.onChange(() => keeper?.retry());
   const watch = certificates === null ? null : new CertificateWatch(certificates, log);
   const access = (): Access => {
     const isOpen = web?.isOpen === true || (certificates === null && listener?.isLocal === false);

@@ -117,6 +117,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       recovered: () => {
         this.#requests = new WeakSet();
         this.#open();
+        // Peers believe that the replica has the writes that it has rolled back, and would not announce them again.
+        for (const link of this.#links.values()) link.schedule.wake();
       },
       // The flush that failed may still have stored that this incarnation ended.
       ended: () => {
@@ -224,6 +226,11 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   /** Pushes writes to `peer`, which cannot pull, until it can. */
   startPushing(peer: ReplicaId): void {
     if (this.#revoked(peer) === null) this.#links.get(peer)?.startPushing();
+  }
+
+  /** Retries the links that fail, without waiting for their backoff to end. */
+  retryLinks(): void {
+    for (const link of this.#links.values()) link.schedule.retry();
   }
 
   #revoked(peer: ReplicaId): BaristaError | null {
@@ -522,7 +529,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     );
     const link = this.#links.get(peer);
     // A bundle shows what its exporter held then, not what it holds now.
-    if (outcome.kind !== 'refused' && link?.pulls.isAlternate !== true) link?.holds(batch.from, batch.seen);
+    if (outcome.kind !== 'refused' && link?.pulls.isBundle !== true) link?.holds(batch.from, batch.seen);
     this.#answers.changed();
     if (outcome.kind !== 'integrated') return;
     const { log } = this.#config;
@@ -705,6 +712,18 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
 
   needsReport(peer: ReplicaId): boolean {
     return this.#compactor.isDue(peer);
+  }
+
+  isCoveredBy(vector: VersionVector): boolean {
+    return this.#replica.nextNews(this.#replica.id, vector) === null;
+  }
+
+  get retryWindowMs(): number {
+    return this.#replica.terms.retryWindowMs;
+  }
+
+  isRevoked(peer: ReplicaId): boolean {
+    return this.#revoked(peer) !== null;
   }
 
   isRetired(peer: ReplicaId): boolean {

@@ -9,6 +9,7 @@ import type { LinkAsker, LinkRequest, LinkStatus, Status, UnlinkRequest } from '
 import type { AdminConnection, LinkStore, StoredLinks } from '../core/ports/connections.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { Driver, LinkView } from './driver.js';
+import { isRejection } from './link/rejections.js';
 import { BACKOFF_MS_MAX } from './link/schedule.js';
 import { PeerAddresses } from './peer-addresses.js';
 
@@ -76,6 +77,8 @@ interface Kept {
   cancel: Cancel | null;
   /** The connection of the check in progress; null if there is none. */
   reached: ReachedPeer | null;
+  /** The address of the last check. */
+  tried: Address;
   closed: boolean;
 }
 
@@ -137,6 +140,15 @@ export class LinkKeeper {
     driver.unlink(request, (outcome) => done(outcome.ok ? this.#save() : outcome));
   }
 
+  /** Ends every backoff, because this replica has another certificate. */
+  retry(): void {
+    this.#parts.driver.retryLinks();
+    for (const kept of this.#kept) {
+      kept.addresses.forgetRejections();
+      if (kept.reached === null) this.#lookAfter(kept, 0);
+    }
+  }
+
   /** Closes every connection and cancels every timer. The links stay stored. */
   close(): void {
     for (const kept of this.#kept) this.#end(kept);
@@ -181,7 +193,7 @@ export class LinkKeeper {
 
   #add(peer: Pick<Kept, 'expectedId' | 'id' | 'addresses' | 'isNamed' | 'by'>): Kept {
     const begun = { failures: 0, calm: 0, unknown: 0, cancel: null, reached: null, closed: false };
-    const kept: Kept = { confirmedFor: undefined, ...peer, ...begun };
+    const kept: Kept = { confirmedFor: undefined, tried: peer.addresses.first, ...peer, ...begun };
     this.#kept.add(kept);
     this.#lookAfter(kept, 0);
     return kept;
@@ -232,11 +244,15 @@ export class LinkKeeper {
     const addresses = this.#toTry(kept);
     if (addresses.length === 0) {
       kept.failures = kept.calm = kept.unknown = 0;
+      kept.addresses.forgetRejections();
       return this.#lookAfter(kept, CHECK_MS);
     }
-    const address = addresses[kept.failures % addresses.length] as Address;
+    const due = addresses.filter((one) => kept.addresses.isDue(one, this.#parts.clock.now()));
+    const address = due[kept.failures % due.length];
+    if (address === undefined) return this.#lookAfter(kept, PROBE_MS);
     const reached = this.#parts.reach(address);
     kept.reached = reached;
+    kept.tried = address;
     reached.status(TIMEOUT_MS, (outcome) => {
       if (kept.reached !== reached) return;
       if (!outcome.ok) return this.#looked(kept, outcome.error);
@@ -343,11 +359,13 @@ export class LinkKeeper {
     if (error === null) {
       unmetBecause.delete(nameOf(kept));
       kept.failures = 0;
+      kept.addresses.forgetRejections();
       this.#lookAfter(kept, Math.min(PROBE_MS * 2 ** kept.calm, PROBE_MS_MAX));
       kept.calm += 1;
       return;
     }
     unmetBecause.set(nameOf(kept), error);
+    if (isRejection(error.code)) kept.addresses.rejected(kept.tried, this.#parts.clock.now());
     // An existing link reports an unreachable peer itself.
     const isTold = mayBeElsewhere(error.code) && kept.id !== null && this.#parts.driver.linkTo(kept.id) !== undefined;
     const isRetired = kept.id !== null && this.#parts.driver.isRetired(kept.id);

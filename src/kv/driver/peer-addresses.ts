@@ -1,4 +1,5 @@
-import { type Address, isSameAddress } from '../../base/address.js';
+import { type Address, formatAddress, isSameAddress } from '../../base/address.js';
+import { delayAfterRejections } from './link/rejections.js';
 
 interface Known {
   /** The address with which the replica is started. */
@@ -18,6 +19,8 @@ export class PeerAddresses {
   #first: Address | undefined;
   /** The addresses of another peer, which was found at an address of this one. */
   #guesses: readonly Address[] = [];
+  /** By address: the number of rejected attempts, and the time of the next. */
+  readonly #rejected = new Map<string, { readonly count: number; readonly until: number }>();
 
   constructor({ named, linked, latest }: Known) {
     this.#named = named;
@@ -52,10 +55,27 @@ export class PeerAddresses {
     this.#first = this.#latest = address;
     if (isOperator) this.#linked = address;
     this.#guesses = [];
+    this.forgetRejections();
   }
 
   guess(addresses: readonly Address[]): void {
     this.#guesses = addresses;
+  }
+
+  /** Records that an attempt at the address was rejected. The other addresses are not tried less often for it. */
+  rejected(address: Address, now: number): void {
+    const name = formatAddress(address);
+    const count = (this.#rejected.get(name)?.count ?? 0) + 1;
+    this.#rejected.set(name, { count, until: now + delayAfterRejections(count) });
+  }
+
+  /** False until the backoff after a rejection at the address has ended. */
+  isDue(address: Address, now: number): boolean {
+    return now >= (this.#rejected.get(formatAddress(address))?.until ?? now);
+  }
+
+  forgetRejections(): void {
+    this.#rejected.clear();
   }
 }
 

@@ -21,9 +21,13 @@ export class CredentialFiles {
     this.#credentials = loadCredentials(options);
   }
 
-  /** Sets the function that is called after new certificates were loaded. */
+  /** Adds a function that is called after new certificates were loaded. */
   onChange(listener: () => void): void {
-    this.#onChange = listener;
+    const earlier = this.#onChange;
+    this.#onChange = () => {
+      earlier();
+      listener();
+    };
   }
 
   /** Reads the files again, even if they seem unchanged. A pipe is not read again, because that could block. */

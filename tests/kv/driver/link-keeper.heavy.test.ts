@@ -307,6 +307,41 @@ describe.each([
     expect([hub, till].map(errorOf)).toEqual([null, null]);
   });
 
+  test.each([0, 1])('carries a few calls for each write of a trickle (side %i)', (side) => {
+    terms = { ...TERMS, clock: 'hybrid' };
+    const pair = idlePair(600_000);
+    const [from, to] = (side === 0 ? pair : pair.toReversed()) as [Kept, Kept];
+    const count = (): number =>
+      (['news', 'pull', 'beginImport', 'importBatch'] as const).reduce((sum, name) => sum + world.calls(name), 0);
+    const before = count();
+    for (let i = 0; i < 60; i++) {
+      world.put(from, `k${i}`);
+      world.sleep(30);
+      expect(world.has(to, `k${i}`), `write ${i}`).toBe(true);
+      world.sleep(6_000);
+      expect(from.driver.observe().peers, `write ${i}`).toMatchObject([{ lag: { writes: 0 } }]);
+      world.sleep(54_000);
+    }
+    // A notice, a pull and a confirmation, and every other minute an exchange of reports and heartbeats.
+    expect((count() - before) / 60).toBeLessThanOrEqual(6);
+    // Writes stay for two retry windows, which is 20 minutes.
+    for (const { driver } of pair) expect(driver.observe().logWrites).toBeLessThanOrEqual(30);
+    expect(world.said.filter((line) => line.includes('reached no other replica'))).toEqual([]);
+  });
+
+  test.each([0, 1])('makes up for a notice that is lost (side %i)', (side) => {
+    const pair = idlePair();
+    const [from, to] = (side === 0 ? pair : pair.toReversed()) as [Kept, Kept];
+    const { news, beginImport } = to.driver;
+    Object.assign(to.driver, { news: () => undefined, beginImport: () => undefined });
+    world.put(from, 'k');
+    world.sleep(100);
+    Object.assign(to.driver, { news, beginImport });
+    // A push waits 30 seconds for its answer.
+    world.sleep(tillAddress === null ? 3_000 : 40_000);
+    expect(world.has(to, 'k')).toBe(true);
+  });
+
   test('delivers a write within a few round trips', () => {
     const [hub, till] = idlePair();
     for (let i = 0; i < 12; i++) {
@@ -410,6 +445,20 @@ describe("an operator's link or unlink", () => {
     world.sleep(300_000);
     expect(world.status(b).links).toEqual([]);
     expect(world.said.filter((line) => line.startsWith('a: ')).length).toBeLessThan(10);
+    link(b, at(a));
+    world.sleep(3_000);
+    exchange(a, b, 'k');
+  });
+
+  test('costs the rejected peer a few attempts an hour', () => {
+    const b = start('b', []);
+    const a = start('a', [at(b)]);
+    world.sleep(3_000);
+    unlink(b, { peer: a.id });
+    world.sleep(3 * 3_600_000);
+    const attempts = attemptsWithin(2 * 3_600_000);
+    expect(attempts).toBeGreaterThanOrEqual(4);
+    expect(attempts).toBeLessThanOrEqual(16);
     link(b, at(a));
     world.sleep(3_000);
     exchange(a, b, 'k');

@@ -6,6 +6,7 @@ import type { OneWay } from '../../core/messages/admin.js';
 import type { Drift } from '../../core/messages/messages.js';
 import type { DriverContext } from '../context.js';
 import { FailureLog } from '../loop/failure-log.js';
+import { isRejection } from './rejections.js';
 
 /** Failures to pull that end within this time, in milliseconds, are not logged. */
 const LOG_AFTER_MS = 2_000;
@@ -13,9 +14,6 @@ const LOG_AFTER_MS = 2_000;
 const PRESENT_MS = 60_000;
 /** The longest interval between the pulls of an idle link, in milliseconds. */
 export const IDLE_PULL_MS_MAX = 30 * 60_000;
-
-/** The errors with which the peer itself rejects the link until an operator acts. */
-const REJECTIONS: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>(['ERR_NOT_LINKED', 'ERR_DENIED']);
 
 /** What the last exchanges with a peer say about it: whether it can be reached, and whether it can reach this replica. */
 export class Contact {
@@ -70,7 +68,7 @@ export class Contact {
   /** True if the last pull failed for a reason that a prompt retry is unlikely to remove. */
   get isFailing(): boolean {
     const { lastError } = this;
-    return mayBeElsewhere(lastError) || REJECTIONS.has(lastError);
+    return mayBeElsewhere(lastError) || isRejection(lastError);
   }
 
   /** Records that the peer pulls, so that nothing need be pushed to it. */

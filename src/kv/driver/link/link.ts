@@ -56,11 +56,12 @@ export class Link<Op> {
         done(succeed(undefined));
       },
       failed: () => {
-        contact.heartbeat.signal();
+        this.schedule.wake();
         steps.newsFailed(peer);
       },
     });
-    this.schedule = new Schedule({ peer, connection, steps, context, contact, pulls, pusher });
+    const hasAll = (): boolean => this.#held !== null && steps.isCoveredBy(this.#held[1]);
+    this.schedule = new Schedule({ peer, connection, steps, context, contact, pulls, pusher, hasAll });
     this.schedule.start();
   }
 

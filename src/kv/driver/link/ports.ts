@@ -37,6 +37,12 @@ export interface LinkSteps<Op> {
   emptyNews(peer: ReplicaId): UpdateNotice;
   /** True if the next pull from `peer` asks for a stability report. */
   needsReport(peer: ReplicaId): boolean;
+  /** True if the holder of `vector` has every write that this replica claims. */
+  isCoveredBy(vector: VersionVector): boolean;
+  /** The retry window of the cluster, in milliseconds. */
+  readonly retryWindowMs: number;
+  /** True if this replica has revoked the peer, and so does not call it. */
+  isRevoked(peer: ReplicaId): boolean;
   /** True if the peer was retired, and has not returned. */
   isRetired(peer: ReplicaId): boolean;
   /** Reports that a peer could not be notified. */

@@ -94,6 +94,11 @@ export class Pulls<Op> {
     return this.#route !== 'own';
   }
 
+  /** True if the current pull reads a bundle. */
+  get isBundle(): boolean {
+    return this.#route === 'bundle';
+  }
+
   /** The announced writes for which no pull has started; null if there are none. */
   get announced(): VersionVector | null {
     return this.#announced;
@@ -119,10 +124,10 @@ export class Pulls<Op> {
   }
 
   /** Pulls everything that the peer claims at some moment after this call. */
-  pull(done: Done<void>): void {
+  pull(done: Done<void>, wantsPush = true): void {
     const { contact } = this.#parts;
     // A peer that cannot be reached pushes after it has pulled.
-    if (contact.oneWay === 'in') contact.heartbeat.signal();
+    if (wantsPush && contact.oneWay === 'in') contact.heartbeat.signal();
     this.#waiting.push(done);
     if (!this.isRunning) this.#begin();
   }

@@ -12,6 +12,8 @@ export class Pusher {
   readonly #send: (done: Done<void>) => void;
   /** When writes were last pushed. */
   #pushedAt = 0;
+  /** True if a periodic push was requested, and no push has begun since. */
+  #isOwed = false;
   /** The callers that need another push after the one in progress; null if none is in progress. */
   #next: Done<void>[] | null = null;
 
@@ -21,8 +23,13 @@ export class Pusher {
     this.#send = send;
   }
 
+  get pushedAt(): number {
+    return this.#pushedAt;
+  }
+
   /** Pushes all that the replica holds now, unless the peer can pull. */
   push(done: Done<void>): void {
+    this.#isOwed = false;
     if (!this.#contact.pushes) return done(succeed(undefined));
     if (this.#next !== null) {
       this.#next.push(done);
@@ -41,8 +48,14 @@ export class Pusher {
     });
   }
 
-  /** The periodic push, which takes the place of the peer's periodic pull. */
-  pushIfDue(): void {
-    if (this.#next === null && Math.abs(this.#clock.now() - this.#pushedAt) >= PUSH_MS) this.push(() => undefined);
+  /** The periodic push, which takes the place of the peer's periodic pull. It may be put off until `pushIfOwed`. */
+  pushSoon(): void {
+    this.#isOwed = true;
+    this.pushIfOwed();
+  }
+
+  pushIfOwed(): void {
+    if (!this.#isOwed || this.#next !== null) return;
+    if (Math.abs(this.#clock.now() - this.#pushedAt) >= PUSH_MS) this.push(() => undefined);
   }
 }

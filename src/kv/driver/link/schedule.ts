@@ -8,9 +8,17 @@ import { type Contact, IDLE_PULL_MS_MAX } from './contact.js';
 import type { LinkSteps } from './ports.js';
 import type { Pulls } from './pulls.js';
 import type { Pusher } from './pusher.js';
+import { delayAfterRejections, isRejection } from './rejections.js';
 
 /** While stability reports are needed, the interval between pulls is at most this fraction of the idle time. */
 const REPORT_FRACTION = 1 / 5;
+/**
+ * Notices announce writes, so the pulls between them serve only stability reports. A write is not compacted for two
+ * retry windows anyway, so these pulls need be no closer than this fraction of one.
+ */
+const RETRY_WINDOW_FRACTION = 1 / 5;
+/** After an event that notices do not announce, the interval is this fraction of the time since: it quadruples. */
+const WOKEN_FRACTION = 3 / 4;
 /** How long after its budget the answer to a heartbeat may arrive, in milliseconds. */
 const HEARTBEAT_GRACE_MS = 10_000;
 const HELD_MS_MIN = 100;
@@ -19,30 +27,39 @@ const IDLE_FACTOR = 20;
 const IDLE_MS_MAX = 8_000;
 /** The interval between attempts to reach a peer that pushes its writes. */
 const UNREACHABLE_MS = 20_000;
-/** The longest interval between attempts to reach a peer that does not respond, or that rejects the link. */
+/** The longest interval between attempts to reach a peer that does not respond. */
 export const BACKOFF_MS_MAX = 30_000;
 /** The shortest interval between such attempts on behalf of waiting callers, in milliseconds. */
 const WAITED_FOR_MS = 1_000;
+/** If the peer rejects the link, that interval is this fraction of the backoff. */
+const WAITED_FOR_FRACTION = 1 / 2;
 
 interface ScheduleParts<Op> {
   readonly peer: ReplicaId;
   readonly connection: Pick<PeerConnection<Op>, 'news'>;
-  readonly steps: Pick<LinkSteps<Op>, 'emptyNews' | 'needsReport' | 'isRetired'>;
+  readonly steps: Pick<LinkSteps<Op>, 'emptyNews' | 'needsReport' | 'isRetired' | 'isRevoked' | 'retryWindowMs'>;
   readonly context: DriverContext;
   readonly contact: Contact;
   readonly pulls: Pulls<Op>;
   readonly pusher: Pusher;
+  /** True if the peer is known to hold every write that this replica claims. */
+  readonly hasAll: () => boolean;
 }
 
 /** Decides when a link pulls of its own accord: periodically, when its heartbeat is answered, and after a backoff. */
 export class Schedule<Op> {
   readonly #parts: ScheduleParts<Op>;
   readonly #heartbeat: LongPoll;
-  /** The time since the last change or failure, and since the last periodic pull. Both are sums of timer delays. */
+  /** The time since the last change, the last `wake` or failure, and the last periodic pull. All are sums of timer delays. */
   #idleMs = 0;
+  #wokenMs = 0;
   #sinceSyncMs = 0;
   /** How long the peer has been unreachable or has rejected the link, since it last called. A sum of timer delays. */
   #failingMs = 0;
+  /** The number of periodic pulls that the peer has rejected, since it last called or accepted one. */
+  #rejections = 0;
+  /** True if the replica has claimed writes since the last tick. */
+  #hasChanged = false;
   /** The pause that the last pull has earned by finding nothing. */
   #pauseMs = 0;
   #cancelTimer: Cancel | null = null;
@@ -71,20 +88,21 @@ export class Schedule<Op> {
     this.#cancelTimer?.();
   }
 
-  /** Returns to the shortest interval, because something has changed. */
+  /** Records that the replica has new writes, which a notice announces. */
   changed(): void {
     this.#idleMs = 0;
+    this.#hasChanged = true;
   }
 
   /** Makes both sides pull, because something changed that notices do not announce. */
   wake(): void {
-    this.changed();
+    this.#idleMs = this.#wokenMs = 0;
     this.#parts.contact.heartbeat.signal();
   }
 
   /** Ends the backoff. The peer is back, so its link may work again too. */
   peerCalled(): void {
-    this.#failingMs = 0;
+    this.#failingMs = this.#rejections = 0;
   }
 
   /** True if a pull on behalf of a waiting caller is worth starting. Many callers must not defeat the backoff. */
@@ -92,8 +110,9 @@ export class Schedule<Op> {
     const { peer, steps, contact, pulls } = this.#parts;
     if (pulls.isRunning) return false;
     if (!contact.isFailing) return true;
+    const intervalMs = Math.max(WAITED_FOR_MS, WAITED_FOR_FRACTION * this.#rejectedMs);
     // The wall clock may have been set back, so the difference may be negative.
-    return Math.abs(this.#now - pulls.last.begunAt) >= WAITED_FOR_MS && !steps.isRetired(peer);
+    return Math.abs(this.#now - pulls.last.begunAt) >= intervalMs && !steps.isRetired(peer);
   }
 
   /** Pulls without waiting for the backoff to end, because an operator or the link keeper expects the peer to be back. */
@@ -102,18 +121,47 @@ export class Schedule<Op> {
     if (contact.isFailing && context.settings.antiEntropyMs !== null) this.#sync(() => this.#startHeartbeat());
   }
 
-  /**
-   * Runs once a period. With heartbeats, the interval between pulls grows with the time since the last change. While
-   * the link fails, the interval is a third of the time since the first failure, so a short outage ends with a short delay.
-   */
+  /** Runs once a period. */
   #tick(periodMs: number): void {
-    const { peer, steps, context, contact } = this.#parts;
-    if (context.settings.heartbeatMs === null || contact.lastError !== null) this.#idleMs = 0;
-    const intervalMs = this.#idleMs * (steps.needsReport(peer) ? REPORT_FRACTION : 1 / 2);
-    const backoffMs = Math.min(this.#failingMs / 3, BACKOFF_MS_MAX);
-    const isDue = this.#sinceSyncMs >= Math.max(Math.min(intervalMs, IDLE_PULL_MS_MAX), backoffMs);
-    if (isDue) this.#sync(() => this.#awaitTick(periodMs));
-    else this.#awaitTick(periodMs);
+    const { context, contact, pusher, hasAll } = this.#parts;
+    if (context.settings.heartbeatMs === null || contact.lastError !== null) this.#idleMs = this.#wokenMs = 0;
+    // One pull follows new writes. Its request repeats a notice that was lost, and its reply confirms their arrival.
+    const isUnconfirmed = this.#hasChanged && !hasAll();
+    this.#hasChanged = false;
+    if (this.#sinceSyncMs >= Math.max(isUnconfirmed ? 0 : this.#intervalMs, this.#backoffMs)) {
+      const isRoutine = !isUnconfirmed && WOKEN_FRACTION * this.#wokenMs > this.#leastMs;
+      return this.#sync(() => this.#awaitTick(periodMs), !isRoutine || !this.#wasPushed);
+    }
+    if (contact.works) pusher.pushIfOwed();
+    this.#awaitTick(periodMs);
+  }
+
+  /** With heartbeats, the interval between pulls grows with the time since the last change. */
+  get #intervalMs(): number {
+    const { peer, steps } = this.#parts;
+    const grownMs = this.#idleMs * (steps.needsReport(peer) ? REPORT_FRACTION : 1 / 2);
+    return Math.min(Math.max(Math.min(WOKEN_FRACTION * this.#wokenMs, this.#leastMs), grownMs), IDLE_PULL_MS_MAX);
+  }
+
+  get #leastMs(): number {
+    const { steps, context } = this.#parts;
+    return Math.min(RETRY_WINDOW_FRACTION * steps.retryWindowMs, context.settings.heartbeatMs ?? 0);
+  }
+
+  /** True if a one-way link has carried a push lately, which makes a periodic one unnecessary. */
+  get #wasPushed(): boolean {
+    const { contact, pusher } = this.#parts;
+    const pushedAt = contact.oneWay === 'in' ? contact.currentAt : contact.pushes ? pusher.pushedAt : null;
+    return pushedAt !== null && Math.abs(this.#now - pushedAt) < this.#leastMs;
+  }
+
+  /** While the link fails, the interval is a third of the time since the first failure, so a short outage ends with a short delay. */
+  get #backoffMs(): number {
+    return Math.max(Math.min(this.#failingMs / 3, BACKOFF_MS_MAX), this.#rejectedMs);
+  }
+
+  get #rejectedMs(): number {
+    return isRejection(this.#parts.contact.lastError) ? delayAfterRejections(this.#rejections) : 0;
   }
 
   #awaitTick(periodMs: number): void {
@@ -125,26 +173,34 @@ export class Schedule<Op> {
     const dueAt = this.#now + delayMs;
     this.#cancelTimer = context.timers.after(delayMs, () => {
       this.#idleMs += delayMs;
+      this.#wokenMs += delayMs;
       // After a step of this machine's clock, both sides need a new reading of the other's.
-      if (Math.abs(this.#now - dueAt) > STEP_MS) this.wake();
+      if (Math.abs(this.#now - dueAt) > STEP_MS) {
+        this.wake();
+        // The clock may have made a certificate invalid.
+        this.#rejections = 0;
+      }
       this.#sinceSyncMs += delayMs;
       this.#failingMs = contact.isFailing ? this.#failingMs + delayMs : 0;
       this.#tick(periodMs);
     });
   }
 
-  /** Pulls, and then pushes if the peer cannot pull. */
-  #sync(done: () => void): void {
-    const { context, pulls, pusher } = this.#parts;
+  /** Pulls. On a one-way link, the side that connects then pushes, if `wantsPush`. */
+  #sync(done: () => void, wantsPush = true): void {
+    const { peer, steps, context, pulls, pusher } = this.#parts;
     if (this.#isStopped) return;
     this.#sinceSyncMs = 0;
     pulls.pull((outcome) => {
       const { begunAt, received } = pulls.last;
       const mayPause = outcome.ok && received === 0 && context.settings.updateNotices;
       this.#pauseMs = mayPause ? Math.min(IDLE_FACTOR * (this.#now - begunAt), IDLE_MS_MAX) : 0;
-      if (outcome.ok) pusher.pushIfDue();
+      if (outcome.ok) {
+        this.#rejections = 0;
+        if (wantsPush) pusher.pushSoon();
+      } else if (isRejection(outcome.error.code) && !steps.isRevoked(peer)) this.#rejections += 1;
       done();
-    });
+    }, wantsPush);
   }
 
   /** A one-way link has one heartbeat instead of two, and so can afford twice the rate to keep a NAT mapping open. */

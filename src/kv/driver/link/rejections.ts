@@ -1,0 +1,22 @@
+import type { ErrorCode } from '../../../base/errors.js';
+
+/** The errors with which a peer that can be reached rejects the link, until an operator acts. */
+const REJECTIONS: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>(['ERR_TLS', 'ERR_NOT_LINKED', 'ERR_DENIED']);
+
+/** The longest interval between attempts that are rejected. Each costs several kilobytes, for its TLS handshake. */
+export const REJECTED_MS_MAX = 30 * 60_000;
+const FIRST_MS = 250;
+/** At this rate, the interval is a third of the time that all earlier attempts took. */
+const GROWTH = 4 / 3;
+
+export function isRejection(code: ErrorCode | null): boolean {
+  return REJECTIONS.has(code);
+}
+
+/**
+ * The delay after so many rejected attempts. It depends on their number and not on their duration, so that a single
+ * rejection after a long outage is retried soon.
+ */
+export function delayAfterRejections(count: number): number {
+  return Math.min(FIRST_MS * GROWTH ** count, REJECTED_MS_MAX);
+}

@@ -1,6 +1,7 @@
 import { accessSync, chmodSync, chownSync, constants, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { finalPathOf } from '../src/client/files/paths.js';
+import { flushName } from '../src/disk/node/flush-output.js';
 import { removeLeftover } from '../src/disk/node/remove-leftover.js';
 
 /**
@@ -21,6 +22,7 @@ export function replaceUserFile(path: string, content: string | Uint8Array): voi
       chmodSync(temporary, before.mode);
     }
     renameSync(temporary, target);
+    flushName(target);
   } catch (thrown) {
     removeLeftover(temporary);
     throw thrown;

@@ -13,6 +13,7 @@ import {
 import { BaristaError } from '../base/errors.js';
 import { newFileError } from '../base/file-error.js';
 import { type LockAttempt, lockFile } from '../disk/node/file-lock.js';
+import { flushName } from '../disk/node/flush-output.js';
 
 /** The file that a dump writes. Its methods throw ERR_OUTPUT. */
 export class DumpFile {
@@ -76,6 +77,7 @@ export class DumpFile {
       fchmodSync(this.#descriptor, mode & 0o777);
       this.#close();
       renameSync(this.#path, target);
+      flushName(target);
     });
   }
 

@@ -50,7 +50,6 @@ test.each([
   ['the latest of partial ones', [day(1, '.partial'), day(2, '.partial')], day(2, '.partial'), /^$/],
   ['the only one', ['monday.backup'], 'monday.backup', /^$/],
   ['one with a time', [day(1), 'monday.backup'], day(1), /ignored .*monday.backup/],
-  ['one from the future', [day(1), 'shop-depot-29990101T000000Z.backup'], 'shop-depot-2999', /in the future/],
 ])('of a directory, %s is verified', async (_, names, chosen, warning) => {
   const { status, out, error } = await verify(siteWith(names));
   expect([status, error]).toEqual([0, expect.stringMatching(warning)]);
@@ -71,6 +70,7 @@ test.each([
   ['no backup', ['notes'], 1, /backups has no file named \*\.backup/],
   ['two replicas', [day(1), day(2), day(3, '', 'shop-till')], 2, /several replicas.*shop-till-.*depot-20200102/s],
   ['two clusters', [day(1), day(2, '', 'test-depot')], 2, /several replicas or clusters/],
+  ['one from the future', [day(1), day(2), 'shop-depot-29990101T000000Z.backup'], 2, /2999.* in the future.*20200102/s],
   ['names without a time', ['monday.backup', 'tuesday.backup'], 2, /no time: .*monday.*tuesday/],
 ])('a directory with %s is refused', async (_, names, status, message) => {
   const cwd = siteWith(names);

@@ -1,9 +1,21 @@
 import { join } from 'node:path';
+import { newFileError } from '../../base/file-error.js';
 import { refuseReservedName } from '../../base/principal.js';
+import { flushName } from '../../disk/node/flush-output.js';
 import { addToFolder, initFolder, type Member } from '../../net/tls/authority.js';
 import { fileNameOf } from '../../net/tls/folder.js';
 import { barista } from '../../server/greeting.js';
 import type { CertsRequest } from './certs-command.js';
+
+/** Makes the names of the new files durable, and that of their directory, which may be new too. */
+function flushFolder(folder: string): void {
+  try {
+    flushName(join(folder, 'ca.crt'));
+    flushName(folder);
+  } catch (thrown) {
+    throw newFileError('ERR_OUTPUT', thrown, folder);
+  }
+}
 
 /** Creates certificates. Returns the output, including the next steps. */
 export function makeCertificates({ folder, cluster, members, days }: CertsRequest): string {
@@ -11,6 +23,7 @@ export function makeCertificates({ folder, cluster, members, days }: CertsReques
   for (const { kind, name } of members) if (kind === 'user') refuseReservedName(name);
   if (cluster !== null) initFolder(folder, cluster, members, days);
   const own = cluster ?? addToFolder(folder, members[0] as Member, days);
+  flushFolder(folder);
   const [replica] = members.filter(({ kind }) => kind === 'replica');
   const [user] = members.filter(({ kind }) => kind === 'user');
   const named = own === 'default' ? '' : ` --cluster ${word(own)}`;

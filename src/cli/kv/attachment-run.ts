@@ -9,6 +9,7 @@ import { formatCount, printable, quoted } from '../../base/printable.js';
 import { finalPathOf, isStream } from '../../client/files/paths.js';
 import { OutputStream, readStream } from '../../client/files/streams.js';
 import type { Attachment, AttachmentReference, AttachmentSource, Attachments } from '../../client/library.js';
+import { flushName } from '../../disk/node/flush-output.js';
 import { printFailure, show, showLines } from '../standard-streams.js';
 import { TerminalLine } from '../terminal-line.js';
 import type { ClientRequest } from './client-request.js';
@@ -120,6 +121,7 @@ async function download(attachment: Attachment, path: string, onProgress: OnProg
     }
   }
   await rename(part, path);
+  flushName(path);
 }
 
 async function list(attachments: Attachments, { key: prefix, json }: AttachmentTask): Promise<void> {

@@ -2,6 +2,7 @@ import { closeSync, openSync } from 'node:fs';
 import { fileError } from '../../base/file-error.js';
 import { isStandardOutput } from '../../client/files/paths.js';
 import { writeAll } from '../../client/files/write-all.js';
+import { flushWritten } from '../../disk/node/flush-output.js';
 import type { Header, HistoryEvent } from '../../lab/check/history.js';
 import { formatLine } from '../../lab/check/json-lines.js';
 import { outputPath } from '../file-argument.js';
@@ -10,10 +11,12 @@ const WRITTEN_CHARS_MIN = 1024 * 1024;
 
 /** Writes a history to a file as JSON lines, buffered to save system calls. */
 export class HistoryFile {
+  readonly #path: string;
   readonly #file: number;
   #buffer = '';
 
   constructor(path: string) {
+    this.#path = path;
     this.#file = isStandardOutput(outputPath(path)) ? 1 : written(() => openSync(path, 'w', 0o600));
   }
 
@@ -24,7 +27,9 @@ export class HistoryFile {
 
   close(): void {
     this.#write();
-    if (this.#file !== 1) closeSync(this.#file);
+    if (this.#file === 1) return;
+    closeSync(this.#file);
+    written(() => flushWritten(this.#path));
   }
 
   #write(): void {

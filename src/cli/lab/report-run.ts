@@ -2,6 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { newFileError } from '../../base/file-error.js';
 import { isStandardOutput } from '../../client/files/paths.js';
 import { writeAll } from '../../client/files/write-all.js';
+import { flushWritten } from '../../disk/node/flush-output.js';
 import { conclusionOf } from '../../lab/report/conclusion.js';
 import { ANTI_ENTROPY_MS, runExperiments, VISITORS, WAN } from '../../lab/report/experiments.js';
 import { sectionsOf } from '../../lab/report/figures.js';
@@ -44,7 +45,10 @@ export function runReport({ file, seed, largest }: ReportRequest, screen: SimScr
   try {
     const page = pageOf(conclusion, sectionsOf(data), methodOf(seed, largest));
     if (isStandardOutput(outputPath(file))) writeAll(1, page);
-    else writeFileSync(file, page);
+    else {
+      writeFileSync(file, page);
+      flushWritten(file);
+    }
   } catch (thrown) {
     throw newFileError('ERR_OUTPUT', thrown, file);
   }

@@ -4,6 +4,7 @@ import { describeViolation } from '../../../master/simulation.js';
 import { fileError, newFileError } from '../../base/file-error.js';
 import { formatCount, printable } from '../../base/printable.js';
 import { isStream } from '../../client/files/paths.js';
+import { flushWritten } from '../../disk/node/flush-output.js';
 import { THINK_MS } from '../../lab/sim/faults.js';
 import { writePlan } from '../../lab/sim/script.js';
 import { outputPath } from '../file-argument.js';
@@ -48,6 +49,7 @@ export function writeScript(folder: string, seed: number, world: SimWorld, failu
   try {
     mkdirSync(folder, { recursive: true });
     writeFileSync(path, `${lines.join('\n')}\n`);
+    flushWritten(path);
   } catch (thrown) {
     throw newFileError('ERR_OUTPUT', thrown, path);
   }

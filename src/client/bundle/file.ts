@@ -4,6 +4,7 @@ import { type BaristaError, toBaristaError } from '../../base/errors.js';
 import { fileError, newFileError } from '../../base/file-error.js';
 import { type Done, fail, type Outcome, promised, succeed } from '../../base/outcome.js';
 import { flushFile } from '../../disk/node/flush.js';
+import { flushName } from '../../disk/node/flush-output.js';
 import type { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Signer, SignerName } from '../../net/tls/signer.js';
 import { describePath, finalPathOf, isStream } from '../files/paths.js';
@@ -87,6 +88,7 @@ async function exportToFile(path: string, write: WriteBundle): Promise<ExportRes
       .then((written) => flushFile(file).then(() => written))
       .finally(() => file.close());
     await rename(unfinished, name);
+    flushName(name);
     return result;
   } catch (thrown) {
     await rm(unfinished, { force: true }).catch(() => undefined);

@@ -8,6 +8,7 @@ import { fileError, newFileError, systemCodeOf } from '../../base/file-error.js'
 import { type Done, succeed } from '../../base/outcome.js';
 import { isFromNonMember } from '../../base/retry/failures.js';
 import { flushFile } from '../../disk/node/flush.js';
+import { flushName } from '../../disk/node/flush-output.js';
 import type { SqlCopyChunk } from '../../group/host/calls.js';
 import { describePath, finalPathOf, isStream } from '../files/paths.js';
 import { OutputStream, openSpool, readStream, spoolError } from '../files/streams.js';
@@ -55,6 +56,7 @@ export async function copyDatabase(route: Route, database: string, path: string,
       .then(() => flushFile(file))
       .finally(() => file.close());
     await rename(part, target);
+    flushName(target);
   } catch (thrown) {
     await rm(part, { force: true }).catch(() => undefined);
     throw newFileError('ERR_OUTPUT', thrown, path);

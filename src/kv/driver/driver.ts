@@ -163,7 +163,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       steps: this,
       replica: () => this.#replica,
       link: (peer) => this.#links.get(peer),
-      serve: (request, done) => this.#serve(request, done),
+      serve: (request, done) => this.#outage.despite((served) => this.#serve(request, served), done),
       settle: (done) => this.#gate.answer(done, succeed(undefined)),
       onIdle: (peer) => this.#pipelines.delete(peer),
     });
@@ -263,7 +263,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   readonly watch: Calls['watch'] = (request, done) => this.#answers.watches.watch(request, done);
   readonly history: Calls['history'] = (request, done) => this.#answers.history(request, done);
   readonly conflicts: Calls['conflicts'] = (request, done) => this.#answers.conflicts(request, done);
-  readonly status: Calls['status'] = (done) => this.#answers.status(done);
+  readonly status: Calls['status'] = (done) => this.#outage.despite((told) => this.#answers.status(told), done);
   readonly arriving = (): void => this.bundles.arriving();
   readonly store: Calls['store'] = (request, done) => this.#answers.store(request, done);
   readonly log: Calls['log'] = (request, done) => this.#answers.log(request, done);
@@ -336,6 +336,10 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   }
 
   pull(request: PullRequest, done: Done<PullBatch<KvOperation>>): void {
+    this.#outage.despite((served) => this.#answerPull(request, served), done);
+  }
+
+  #answerPull(request: PullRequest, done: Done<PullBatch<KvOperation>>): void {
     if (this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
     const link = this.#linkOf(request, 'a pull');
     if (link instanceof BaristaError) {
@@ -365,7 +369,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   ): void {
     if (this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
     const { lastOwn } = this.#replica.status;
-    const reply = this.#replica.serve(request, this.#config.clock.now());
+    // A failing disk may have the only copy of some writes, so they must be able to leave it without a flush.
+    const reply = this.#replica.serve(request, this.#config.clock.now(), this.#outage.isRecent);
     this.#noteRelayed(lastOwn);
     if (isRefused(reply)) this.#leaveCopy(replicaIdOf(request.from));
     this.#gate.changed('claims');
@@ -398,6 +403,10 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   }
 
   link(request: LinkRequest, done: Done<void>): void {
+    this.#outage.despite((linked) => this.#link(request, linked), done);
+  }
+
+  #link(request: LinkRequest, done: Done<void>): void {
     const { peer, address, incarnation } = request;
     const { settings, dialer } = this.#config;
     if (peer === this.#replica.id) {
@@ -413,7 +422,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     }
     // The storage cannot record a member until it has rolled back.
     if (incarnation !== null && this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
-    if (incarnation !== null) this.#replica.meet(originOf(peer, incarnation));
+    // A failing disk cannot record the member, and needs the link all the more. A later sync records it.
+    if (incarnation !== null && !this.#outage.isRecent) this.#replica.meet(originOf(peer, incarnation));
     this.#gate.changed('claims');
     if (old === undefined || !isSameAddress(old.address, address)) {
       this.#links.delete(peer);
@@ -582,10 +592,12 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       this.#links.get(replicaIdOf(from))?.holds(from, request.seen);
       const now = this.#config.clock.now();
       if (given !== null) pace.arrived({ ...given, at: now });
-      this.#serve({ ...request, bytesMax: Math.min(request.bytesMax, pace.bytes) }, reply, (batch) => {
+      const paced = { ...request, bytesMax: Math.min(request.bytesMax, pace.bytes) };
+      const note = (batch: PullBatch<KvOperation>): PullBatch<KvOperation> => {
         given = { askedAt: now, bytes: this.bytesOf(batch), origins: batch.seen.size, isFollowed: false };
         return batch;
-      });
+      };
+      this.#outage.despite((served) => this.#serve(paced, served, note), reply);
     };
     reversePull(connection, offer, { pull: answer }, this.#config.settings.importPartTimeoutMs, (outcome) => {
       if (outcome.ok && from !== null) this.#links.get(replicaIdOf(from))?.holds(from, offer.seen);

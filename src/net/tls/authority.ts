@@ -105,7 +105,7 @@ function writeAll(
     if (!isFolder(folder)) mkdirSync(folder, { mode: 0o700 });
     for (const { path, text, mode } of files) {
       // `wx` fails if another process has created the file meanwhile.
-      writeFileSync(path, text, { mode, flag: 'wx' });
+      writeFileSync(path, text, { mode, flag: 'wx', flush: true });
       written.push(path);
     }
   } catch (thrown) {

@@ -8,7 +8,6 @@ import { awaitClaims } from '../../client/await-claims.js';
 import type { ExportResult } from '../../client/bundle/export.js';
 import { type BundleWriteOptions, type CheckedBundle, exportBundleTo, readBundleIn } from '../../client/bundle/file.js';
 import { finalPathOf, isStream } from '../../client/files/paths.js';
-import { syncDirectory } from '../../disk/node/directory.js';
 import { CATCHING_UP, STRANDED_AT, type Status } from '../../kv/core/messages/admin.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
 import { monotonicMs } from '../../net/system.js';
@@ -86,7 +85,6 @@ export async function backUp(replica: ReplicaConnection, options: BackupOptions)
   assert(result !== undefined, 'the backup was not verified before it was renamed');
   let removed: readonly string[];
   try {
-    if (isFile) syncDirectory(dirname(target));
     removed = keep === null ? [] : rotate(result.file, prefix, keep);
   } catch (thrown) {
     throw fileError('ERR_OUTPUT', thrown, 'update', dirname(target));

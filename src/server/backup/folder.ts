@@ -6,6 +6,9 @@ import { basename, dirname, join } from 'node:path';
 /** The age at which another process's unfinished file counts as abandoned. */
 const ABANDONED_MS = 24 * 60 * 60_000;
 
+/** How far the clock that named a backup may be ahead of this machine's before the backup counts as from the future. */
+const AHEAD_MS_MAX = 60 * 60_000;
+
 const NAME = /^(.+-)(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(\.partial)?\.backup$/;
 
 /** The parts of a name that `nameOf` returns. */
@@ -33,9 +36,14 @@ export function parseName(name: string): BackupName | null {
   return prefix === undefined || Number.isNaN(takenMs) ? null : { prefix, takenMs, isPartial: partial !== undefined };
 }
 
+export function isFromFuture({ takenMs }: BackupName, now: number): boolean {
+  return takenMs > now + AHEAD_MS_MAX;
+}
+
 /**
  * Removes the oldest backups of a replica, so that `keep` remain, and returns their paths. Complete and partial backups
  * are counted separately, so that partial ones never displace a complete one. `newest` stays even if the clock was set back.
+ * Backups from the future were taken before that, so they go first. Otherwise they would stay, in place of later ones.
  */
 export function rotate(newest: string, prefix: string, keep: number): readonly string[] {
   const [folder, own] = [dirname(newest), basename(newest)];
@@ -44,7 +52,10 @@ export function rotate(newest: string, prefix: string, keep: number): readonly s
     return parsed?.prefix === prefix ? parsed.isPartial : null;
   };
   const others = readdirSync(folder).filter((name) => name !== own && kindOf(name) === kindOf(own));
-  const old = others.sort().slice(0, Math.max(others.length - (keep - 1), 0));
+  const now = Date.now();
+  const rankOf = (name: string): number => (isFromFuture(parseName(name) as BackupName, now) ? 0 : 1);
+  others.sort().sort((a, b) => rankOf(a) - rankOf(b));
+  const old = others.slice(0, Math.max(others.length - (keep - 1), 0));
   return old.map((name) => {
     rmSync(join(folder, name));
     return join(folder, name);

@@ -3,10 +3,8 @@ import { basename, join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { isFolder } from '../../net/tls/folder.js';
-import { type BackupName, parseName } from './folder.js';
+import { type BackupName, isFromFuture, parseName } from './folder.js';
 
-/** How far the clock that named a backup may be ahead of this machine's without a warning. */
-const AHEAD_MS_MAX = 60 * 60_000;
 /** The most files that a message names. */
 const NAMED_MAX = 8;
 
@@ -55,13 +53,26 @@ export function chooseBackup(paths: readonly [string, ...string[]]): ChosenBacku
     const advice = `Specify one file. The latest of each are: ${listOf(prefixes.map((it) => latestOf(it).path))}`;
     throw new BaristaError('ERR_OPTION', 'the backups are of several replicas or clusters', { advice });
   }
-  const { path, takenMs } = latestOf(newest.prefix);
+  const latest = latestOf(newest.prefix);
+  const now = Date.now();
+  if (isFromFuture(latest, now)) throw futureError(latest, dated, now);
+  const { path, takenMs } = latest;
   const warnings = [
     ...(newest.takenMs > takenMs ? [`${newest.path} is newer, but partial; to use it, specify that file`] : []),
     ...(undated.length > 0 ? [`ignored files whose names have no time: ${listOf(undated)}`] : []),
-    ...(takenMs > Date.now() + AHEAD_MS_MAX ? [`${path} is dated in the future, so it may not be the latest`] : []),
   ];
   return { path, warnings };
+}
+
+/** Either clock may be the wrong one, and each choice would lose data in one of the two cases. */
+function futureError(latest: DatedFile, dated: readonly DatedFile[], now: number): BaristaError {
+  const past = dated.filter((file) => !isFromFuture(file, now));
+  const other = past.find(({ isPartial }) => !isPartial) ?? past[0];
+  const message = `cannot choose the latest backup, because ${latest.path} is dated in the future: this machine's clock says ${new Date(now).toISOString()}`;
+  const hint = other === undefined ? '' : ` The latest backup with an earlier date is ${other.path}.`;
+  return new BaristaError('ERR_OPTION', message, {
+    advice: `Set this clock if it is wrong, or specify one file.${hint}`,
+  });
 }
 
 function backupsIn(folder: string): readonly string[] {

@@ -6,6 +6,7 @@ import { SILENT_LOG } from '../../../src/base/log.js';
 import { fail, type Outcome, succeed } from '../../../src/base/outcome.js';
 import type { WriteReply } from '../../../src/kv/core/messages/messages.js';
 import type { WatchFrom, WatchReply } from '../../../src/kv/core/messages/watch.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import type { FlushedStorage } from '../../../src/kv/core/ports/storage.js';
 import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { Driver, type DriverConfig } from '../../../src/kv/driver/driver.js';
@@ -112,6 +113,58 @@ describe('a replica whose disk fails', () => {
     untilTriedAgain();
     expect(put('after')).toBe('accepted');
     expect(world.status(a).writes).toBe(2);
+  });
+
+  describe.each(['by itself', 'with a refused write'])('a request whose flush fails %s', (how) => {
+    beforeEach(() => {
+      for (let i = 0; i < 7; i++) expect(put(`sale ${i}`)).toBe('accepted');
+    });
+
+    function fill(): void {
+      directory.capacityBytes = 0;
+      if (how === 'by itself') return;
+      const request = { client: 'y' as ClientId, clientTime: 1, key: 'refused', after: 0, needs: null };
+      const write = () => a.driver.write({ ...request, operation: { kind: 'delete' } }, () => undefined);
+      for (let ms = 0; ms < 20; ms++) world.scheduler.after(ms, write);
+    }
+
+    test('gives a new peer every acknowledged write, and promises it nothing', () => {
+      const b = world.start('b', { batchWritesMax: 2 });
+      world.link(a, b);
+      fill();
+      const request = { peers: [a.id], budgetMs: 1_000, compact: true };
+      expect(world.answer((done) => b.line.stabilize(request, 2_000, done))).toMatchObject({
+        value: { outcomes: [{ done: true }] },
+      });
+      expect(world.status(b)).toMatchObject({ writes: 7, stable: 0, waitsFor: [A] });
+      expect(world.status(a).writes).toBe(7);
+    });
+
+    test('exports every acknowledged write', () => {
+      fill();
+      const request = { since: new VersionVector(), resume: null, store: null, writesMax: 100, bytesMax: 10_000 };
+      expect(world.answer((done) => a.line.exportBatch(request, 1_000, done))).toMatchObject({
+        value: { batch: { more: false, writes: { length: 7 }, report: { attestations: [] } } },
+      });
+    });
+  });
+
+  test('pushes its writes from a full disk, which cannot take those of the peer', () => {
+    const often = { antiEntropyMs: 1_000, heartbeatMs: 180_000, compactMs: 10_000 };
+    const b = world.start('b', often);
+    a.host.end();
+    a = world.start('a', often, TERMS, null, openStorage());
+    world.link(a, b);
+    b.driver.link({ peer: a.id, address: { host: 'simulated', port: 60_000 }, incarnation: null }, () => undefined);
+    world.network.cut(a.host, b.host);
+    a.driver.startPushing(b.id);
+    expect(put('sale')).toBe('accepted');
+    world.put(b, 'price');
+    directory.capacityBytes = 0;
+    world.sleep(60_000);
+    world.network.calm();
+    world.sleep(60_000);
+    expect([world.has(b, 'sale'), world.has(a, 'price')]).toEqual([true, false]);
   });
 
   test('reports a full disk once, although some writes fit, and once more on recovery', () => {

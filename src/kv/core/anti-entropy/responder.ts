@@ -9,7 +9,7 @@ import type { Gaps } from '../log/gaps.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Membership } from '../membership/membership.js';
 import { NOBODY } from '../messages/bundle.js';
-import { EDITION, type PullBatch, type PullRequest, type SnapshotPage } from '../messages/messages.js';
+import { EDITION, type PullBatch, type PullRequest, type Report, type SnapshotPage } from '../messages/messages.js';
 import type { VersionVector } from '../model/version-vector.js';
 import { asksForEverything, type RestrictedPeers } from '../restricted/restricted-peers.js';
 import type { AcceptClock } from '../time/clock.js';
@@ -54,21 +54,23 @@ export class Responder<Op, Value> {
   }
 
   /** Answers a valid request. A requester that lacks compacted writes first gets snapshot pages. */
-  serve(request: PullRequest, now: number): PullBatch<Op> | Refused {
-    const { self, log, clock, drift, members, incoming, corrections, comparisons, save } = this.#parts;
+  serve(request: PullRequest, now: number, isReadOnly: boolean): PullBatch<Op> | Refused {
+    const { self, log, clock, drift, members, incoming, corrections, comparisons } = this.#parts;
     const isPeer = request.from !== NOBODY;
     // The requester would claim compacted writes that are not all here, or receive a part of a batch.
     if (log.isAheadOf(log.seen) || incoming.staging.isInstalling) {
       return refused('ERR_BEHIND', `replica ${replicaIdOf(self)} is catching up`);
     }
-    if (isPeer) log.addMember(request.from);
-    if (isPeer) this.#parts.heardFrom(request);
+    // A new requester that is not recorded is in the position of one that has imported a bundle.
+    if (isPeer && !isReadOnly) {
+      log.addMember(request.from);
+      this.#parts.heardFrom(request);
+    }
     const isTrusted = isPeer && this.#parts.restricted.restrictionsOf(replicaIdOf(request.from)) === null;
     // The clock passes the stamps of an untrusted requester only when they arrive, since that uses up its allowance.
     const limit = isTrusted || clock.kind === 'logical' ? drift.limit(true, now) : 0;
     clock.observe(corrections.without(request.seen).highestTime(limit));
-    const report = request.report ? members.report(clock, firstOrphan(this.#parts), now) : null;
-    if (report !== null) save();
+    const report = request.report ? this.#report(now, isReadOnly) : null;
     const { resume, compare } = request;
     // `received` skips writes that were replaced under `target`, so only a holder of the replacements may continue.
     const resumed = resume !== null && log.seen.dominates(resume.target);
@@ -103,6 +105,14 @@ export class Responder<Op, Value> {
     }
     this.#announce(batch, request, now);
     return batch;
+  }
+
+  #report(now: number, isReadOnly: boolean): Report {
+    const { clock, members, save } = this.#parts;
+    if (isReadOnly) return members.reportOfOthers();
+    const report = members.report(clock, firstOrphan(this.#parts), now);
+    save();
+    return report;
   }
 
   /** Adds what the requester must know besides the writes. Most of it is rare, and an idle link sends none of it. */

@@ -204,11 +204,9 @@ export class Membership {
    * `held` is at most `heldMax`.
    */
   report(clock: AcceptClock, heldMax: number, now: number): Report {
-    const others = this.view()
-      .map((member) => this.#attestations.get(member))
-      .filter((attestation) => attestation !== undefined);
+    const others = this.reportOfOthers();
     // Without an attestation no other member compacts, so no promise is needed.
-    if (this.unmet.length > 0) return { attestations: others, retired: this.retired };
+    if (this.unmet.length > 0) return others;
     clock.advance(now);
     const held = Math.min(this.held(clock.latest), heldMax);
     const last = this.#own;
@@ -226,7 +224,15 @@ export class Membership {
     };
     this.#own = own;
     this.promise(clock.latest);
-    return { attestations: [own, ...others], retired: this.retired };
+    return { attestations: [own, ...others.attestations], retired: others.retired };
+  }
+
+  /** A report without this replica's attestation. It promises nothing, so nothing need be stored for it. */
+  reportOfOthers(): Report {
+    const attestations = this.view()
+      .map((member) => this.#attestations.get(member))
+      .filter((attestation) => attestation !== undefined);
+    return { attestations, retired: this.retired };
   }
 
   /** Adopts a peer's report, after claiming the peer's vector. True if a change must be stored. */

@@ -59,7 +59,7 @@ export class PullServer<Op, Value> {
     return refused('ERR_BEHIND', `replica ${replicaIdOf(self)} is about to take a new incarnation`);
   }
 
-  serve(request: PullRequest, now: number): PullBatch<Op> | Refused {
+  serve(request: PullRequest, now: number, isReadOnly: boolean): PullBatch<Op> | Refused {
     const { terms, forks, restrictions, incarnation } = this.#parts;
     const isBundle = request.from === NOBODY;
     const isTrusted = !isBundle && restrictions.of(replicaIdOf(request.from)) === null;
@@ -70,31 +70,31 @@ export class PullServer<Op, Value> {
       // cannot tell them from forged ones. The peer would repeat the request and be refused, until new writes here had passed
       // those stamps. So its position is ignored, and the transfer begins again from what it claims.
       if (verdict === 'implausible' && request.resume !== null && terms.clock === 'logical')
-        return this.serve({ ...request, resume: null }, now);
+        return this.serve({ ...request, resume: null }, now, isReadOnly);
     }
     if (refusal !== null) return refusal;
     if (isTrusted) forks.check(request.seen, featuresOf(request).knowsForks);
     // That check has found this replica's own run to be a branch.
     if (incarnation.copied !== null) return this.refusalOf(request) as Refused;
-    return isBundle ? this.#serveBundle(request, now) : this.#servePeer(request, now);
+    return isBundle ? this.#serveBundle(request, now, isReadOnly) : this.#servePeer(request, now, isReadOnly);
   }
 
-  #serveBundle(request: PullRequest, now: number): PullBatch<Op> | Refused {
+  #serveBundle(request: PullRequest, now: number, isReadOnly: boolean): PullBatch<Op> | Refused {
     const { relay, responder, accept } = this.#parts;
     // The importer of a bundle cannot ask for the records that it lacks.
-    for (const record of relay.lackedBy([request.seen])) accept(record, now);
-    return responder.serve(request, now);
+    if (!isReadOnly) for (const record of relay.lackedBy([request.seen])) accept(record, now);
+    return responder.serve(request, now, isReadOnly);
   }
 
-  #servePeer(request: PullRequest, now: number): PullBatch<Op> | Refused {
+  #servePeer(request: PullRequest, now: number, isReadOnly: boolean): PullBatch<Op> | Refused {
     const { trust, relay, comparisons, claims, responder, stranded } = this.#parts;
     const peer = replicaIdOf(request.from);
     relay.asked(request);
     if (!isRestrictedRequest(request)) comparisons.forgetUnrepaired(peer);
-    claims.note(request.from, request.seen, now);
+    if (!isReadOnly) claims.note(request.from, request.seen, now);
     // Send the restrictions first. In log order they may follow much data, which a new requester would accept in full.
     const restrictions = relay.restrictionsFor(request);
-    const batch = responder.serve(request, now);
+    const batch = responder.serve(request, now, isReadOnly);
     if (isRefused(batch) || !trust?.own()) return batch;
     const count = stranded.countFor(peer);
     return { ...batch, ...(restrictions.length > 0 && { restrictions }), ...(count > 0 && { stranded: count }) };

@@ -94,10 +94,13 @@ export class Replica<Op, Value> {
     return this.#parts.puller.nextPull(peer, limits);
   }
 
-  /** Serves the next batch of a pull, statelessly. */
-  serve(request: PullRequest, now: number): PullBatch<Op> | Refused {
+  /**
+   * Serves the next batch of a pull, statelessly. With `isReadOnly` it attests nothing and stores nothing about the
+   * requester, so that the reply needs no flush.
+   */
+  serve(request: PullRequest, now: number, isReadOnly = false): PullBatch<Op> | Refused {
     this.#observe(now);
-    return this.#parts.server.serve(request, now);
+    return this.#parts.server.serve(request, now, isReadOnly);
   }
 
   /**

@@ -129,8 +129,7 @@ export class Schedule<Op> {
     const isUnconfirmed = this.#hasChanged && !hasAll();
     this.#hasChanged = false;
     if (this.#sinceSyncMs >= Math.max(isUnconfirmed ? 0 : this.#intervalMs, this.#backoffMs)) {
-      const isRoutine = !isUnconfirmed && WOKEN_FRACTION * this.#wokenMs > this.#leastMs;
-      return this.#sync(() => this.#awaitTick(periodMs), !isRoutine || !this.#wasPushed);
+      return this.#sync(() => this.#awaitTick(periodMs), isUnconfirmed || !this.#wasPushed);
     }
     if (contact.works) pusher.pushIfOwed();
     this.#awaitTick(periodMs);
@@ -148,11 +147,11 @@ export class Schedule<Op> {
     return Math.min(RETRY_WINDOW_FRACTION * steps.retryWindowMs, context.settings.heartbeatMs ?? 0);
   }
 
-  /** True if a one-way link has carried a push lately, which makes a periodic one unnecessary. */
+  /** True if a one-way link has carried a push lately and since the last `wake`, which makes a periodic one unnecessary. */
   get #wasPushed(): boolean {
     const { contact, pusher } = this.#parts;
     const pushedAt = contact.oneWay === 'in' ? contact.currentAt : contact.pushes ? pusher.pushedAt : null;
-    return pushedAt !== null && Math.abs(this.#now - pushedAt) < this.#leastMs;
+    return pushedAt !== null && Math.abs(this.#now - pushedAt) < Math.min(this.#leastMs, this.#wokenMs);
   }
 
   /** While the link fails, the interval is a third of the time since the first failure, so a short outage ends with a short delay. */
@@ -188,7 +187,7 @@ export class Schedule<Op> {
 
   /** Pulls. On a one-way link, the side that connects then pushes, if `wantsPush`. */
   #sync(done: () => void, wantsPush = true): void {
-    const { peer, steps, context, pulls, pusher } = this.#parts;
+    const { peer, steps, context, pulls, pusher, hasAll } = this.#parts;
     if (this.#isStopped) return;
     this.#sinceSyncMs = 0;
     pulls.pull((outcome) => {
@@ -199,6 +198,8 @@ export class Schedule<Op> {
         this.#rejections = 0;
         if (wantsPush) pusher.pushSoon();
       } else if (isRejection(outcome.error.code) && !steps.isRevoked(peer)) this.#rejections += 1;
+      // A replica whose disk is full cannot pull, but may have the only copy of its writes.
+      else if (outcome.error.code === 'ERR_STORAGE' && !hasAll()) pusher.pushSoon();
       done();
     }, wantsPush);
   }

@@ -151,6 +151,8 @@ export class Outage {
   readonly #unreadable = new FailureLog(0);
   /** When a flush failed last; null once the disk works again. */
   #failedAt: number | null = null;
+  /** The calls that wait for the rollback in progress; null if there is none. */
+  #waiting: (() => void)[] | null = null;
   #cancel: Cancel | null = null;
   #closed = false;
 
@@ -166,6 +168,25 @@ export class Outage {
   /** The error for reads while the durable data cannot be read; null if reads are possible. */
   get ofReads(): BaristaError | null {
     return this.#ofReads;
+  }
+
+  /** True if a flush has failed recently, so that the next one probably fails too. */
+  get isRecent(): boolean {
+    // The wall clock may have been set back, so the difference may be negative.
+    const isSoonAfter = this.#failedAt !== null && Math.abs(this.#parts.clock.now() - this.#failedAt) < RECOVERED_MS;
+    return isSoonAfter || this.#ofWrites !== null;
+  }
+
+  /**
+   * Runs a call that need not write. If it fails with the flush of other changes, it runs once more after the rollback,
+   * when writes are refused and no change is left to flush.
+   */
+  despite<T>(call: (done: Done<T>) => void, done: Done<T>): void {
+    call((outcome) => {
+      if (outcome.ok || outcome.error.code !== 'ERR_STORAGE') done(outcome);
+      else if (this.#waiting === null) call(done);
+      else this.#waiting.push(() => call(done));
+    });
   }
 
   /** Permanently refuses writes. */
@@ -211,11 +232,13 @@ export class Outage {
   close(): void {
     this.#closed = true;
     this.#cancel?.();
+    this.#release();
   }
 
   #recover(error: BaristaError): void {
     this.#cancel?.();
     this.#ofReads = error;
+    this.#waiting ??= [];
     this.#parts.storage.recover((recovered) => {
       if (this.#closed) return;
       if (recovered.ok) {
@@ -230,7 +253,14 @@ export class Outage {
         }
       }
       this.retryLater();
+      this.#release();
     });
+  }
+
+  #release(): void {
+    const waiting = this.#waiting ?? [];
+    this.#waiting = null;
+    for (const call of waiting) call();
   }
 }
 

@@ -4,6 +4,7 @@ import { type Log, SILENT_LOG } from '../base/log.js';
 import { chainOfPeer, firstExpiry, issuersOf } from './tls/chain.js';
 import type { CredentialFiles } from './tls/credential-files.js';
 import type { Credentials } from './tls/credentials.js';
+import { EXPIRY_WARNING_MS, replicaIn } from './tls/peer-certificates.js';
 import { holderOf } from './tls/subject.js';
 
 /** The interval at which the certificates of open connections are checked, in milliseconds. */
@@ -11,6 +12,8 @@ const CHECK_MS = 1_000;
 
 interface Peer {
   readonly shown: X509Certificate;
+  /** The credentials that this side presented. */
+  readonly presented: Credentials;
   /** The credentials with which the certificate was last verified. */
   credentials: Credentials;
   /** The first expiry in its chain; undefined until the first check, so that short connections cost nothing. */
@@ -34,7 +37,8 @@ export class CertifiedConnections {
 
   /** Tracks a connection whose handshake verified `shown` with `credentials`. */
   add(socket: Socket, shown: X509Certificate, credentials: Credentials): void {
-    this.#peers.set(socket, { shown, credentials });
+    this.#peers.set(socket, { shown, credentials, presented: credentials });
+    this.#files.peers.accepted(shown);
     this.#timer ??= setInterval(() => this.#check(), CHECK_MS).unref();
     socket.once('close', () => {
       this.#peers.delete(socket);
@@ -47,6 +51,7 @@ export class CertifiedConnections {
   #check(): void {
     const [credentials, now] = [this.#files.current(), Date.now()];
     for (const [socket, peer] of this.#peers) {
+      if (isOutdated(peer, credentials, now)) socket.destroy();
       const fault = faultOf(peer, credentials, now);
       if (fault === null) continue;
       const message = `closed a connection: the certificate of ${holderOf(peer.shown)} ${fault}`;
@@ -66,4 +71,16 @@ function faultOf(peer: Peer, credentials: Credentials, now: number): string | nu
     peer.expires = firstExpiry([peer.shown, ...(issuers ?? [])]);
   }
   return now > peer.expires ? 'or of its CA has expired' : null;
+}
+
+/**
+ * True if another replica warns of the end of a certificate that this one has since replaced. Only a new connection shows
+ * it the replacement.
+ */
+function isOutdated({ shown, presented: { own: before } }: Peer, { own }: Credentials, now: number): boolean {
+  if (before === own || before === null || own === null) return false;
+  const ends = Date.parse(before.validTo);
+  if (ends - now > EXPIRY_WARNING_MS || Date.parse(own.validTo) - now <= EXPIRY_WARNING_MS) return false;
+  const [self, other] = [replicaIn(own), replicaIn(shown)];
+  return self !== null && other !== null && self !== other;
 }

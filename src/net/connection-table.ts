@@ -54,6 +54,11 @@ export class ConnectionTable<Connection extends TableEntry> implements Evictable
     return this.#heldBytes > this.#limits.heldBytesMax / 2;
   }
 
+  /** True if the limit of connections is reached, and none may be evicted. */
+  get isFull(): boolean {
+    return this.#rows.size >= this.#limits.connectionsMax && this.#longestIdle() === null;
+  }
+
   /** The connections, least recently used first. */
   connections(): readonly Connection[] {
     return [...this.#rows].sort(([, a], [, b]) => a.turn - b.turn).map(([connection]) => connection);

@@ -139,13 +139,14 @@ export class SecureListener {
   /** `credentials` are those with which the handshake began. They may have been replaced since. */
   #admitted(socket: TLSSocket, credentials: Credentials | undefined): Admitted {
     if (credentials === undefined) return { socket, principal: { kind: 'nobody' }, refusal: null };
+    const shown = socket.getPeerX509Certificate();
     try {
-      const shown = socket.getPeerX509Certificate();
       const principal = principalOf(socket, shown, credentials, Date.now());
       if (shown !== undefined) this.#certified?.add(socket, shown, credentials);
       return { socket, principal, refusal: null };
     } catch (thrown) {
       if (!(thrown instanceof BaristaError)) throw thrown;
+      if (shown !== undefined) this.#parts.files?.peers.rejected(shown, thrown.message);
       return { socket, principal: { kind: 'nobody' }, refusal: thrown };
     }
   }

@@ -57,6 +57,8 @@ export interface Listener {
   readonly isLocal: boolean;
   /** The number of connections, and their memory for partial frames and unsent replies. */
   readonly load: Load;
+  /** True while it closes every new connection, because it has too many. */
+  readonly isFull?: boolean;
   /** Sends the pending replies and closes every connection. Completes when all have closed. */
   close(done: Done<void>): void;
 }
@@ -139,6 +141,9 @@ function listenerOf(server: Server, host: string, table: ConnectionTable<Arrival
     isLocal: typeof bound === 'object' && isLoopback(bound?.address),
     get load() {
       return table.load;
+    },
+    get isFull() {
+      return table.isFull;
     },
     close: (done) => {
       // A second close yields an error, which is harmless.

@@ -44,6 +44,7 @@ import type { DataOptions } from './data.js';
 import { type Environment, SYSTEM } from './environment.js';
 import { FileGroupDisk } from './group-disk.js';
 import { coreLimitsOf } from './memory-budget.js';
+import { certificateFault, certificateNotices } from './metrics/certificate-notices.js';
 import type { DiskWatch } from './metrics/disk-watch.js';
 import { reachedFrom } from './reached-from.js';
 import type { WebPortOptions } from './web/options.js';
@@ -151,6 +152,8 @@ export interface RunningReplica {
   origin(): Origin;
   status(done: Done<Status>): void;
   access(): Access;
+  /** Why no client could connect now; null if clients can. */
+  connectionFault(): string | null;
   /** The time since the last complete backup of this replica began; infinite if there is none. */
   backupAgeMs(): number;
   /** Reloads all certificates. If a file is invalid, the previous certificate stays in use. */
@@ -306,12 +309,18 @@ export async function startReplica(
     groupDisk?.refuse(error);
   };
   const disk = options.dataDir === null ? null : await watchDisk(options.dataDir, onGone);
+  const noticesOfCertificates = ({ links }: Pick<Status, 'links'>): readonly string[] => {
+    if (certificates === null) return [];
+    const awaited = links.filter(({ peer }) => !driver.isRetired(peer) && !driver.isRevoked(peer));
+    return certificateNotices(certificates.current(), certificates.peers, awaited, Date.now());
+  };
   const status = (done: Done<Status>): void =>
     driver.status((outcome) => {
       if (!outcome.ok) return done(outcome);
       const { notices = [], ...rest } = outcome.value;
       const all = [
         ...(disk?.notice == null ? [] : [disk.notice]),
+        ...noticesOfCertificates(rest),
         ...(control?.notices() ?? []),
         ...(uplink?.notices ?? []),
         ...(group?.notices ?? []),
@@ -471,6 +480,10 @@ export async function startReplica(
     origin,
     status,
     access,
+    connectionFault: () => {
+      if (listener?.isFull === true) return 'it has reached its limit of connections';
+      return certificates === null ? null : certificateFault(certificates.current(), Date.now());
+    },
     backupAgeMs: () => lastBackup.ageMs(wallClock.now()),
     reloadCertificates: () => {
       certificates?.reload();

@@ -76,6 +76,7 @@ export class Notices {
     for (const link of awaitedLinks(core, this.#parts.links.values())) {
       for (const [topic, text] of restrictionNotices(core, link, this.#parts.clock.now())) add(topic, text);
     }
+    for (const [peer, reason] of this.#rejections(core)) add(`rejected ${peer}`, `no sync with ${peer}: ${reason}`);
     add('behind', behindNotice(core));
     add('unclaimed', unclaimedNotice(core));
     add('gaps', gapsNotice(core));
@@ -88,6 +89,18 @@ export class Notices {
     // The error is a part of the topic, so that another reason is logged too.
     add(`unsent ${failing?.contact.lastError ?? ''}`.trim(), this.#unsent(core));
     return notices;
+  }
+
+  /** The peers with which no connection is allowed, by one side or the other, each with the reason. */
+  #rejections(core: Core): readonly (readonly [peer: string, reason: string])[] {
+    const { links, unmetBecause } = this.#parts;
+    const linked = awaitedLinks(core, links.values())
+      .filter(({ contact }) => contact.lastError === 'ERR_TLS' || contact.lastError === 'ERR_DENIED')
+      .map(({ peer, contact }) => [`replica ${peer}`, contact.lastMessage] as const);
+    const unmet = [...unmetBecause]
+      .filter(([name, { code }]) => code === 'ERR_TLS' && !links.has(name as ReplicaId))
+      .map(([name, { message }]) => [name, message] as const);
+    return [...linked, ...unmet].slice(0, NAMED_MAX);
   }
 
   #unsent(core: Core): string | null {

@@ -3,9 +3,12 @@ import { type Log, SILENT_LOG } from '../../base/log.js';
 import { type Credentials, filesOf, loadCredentials } from './credentials.js';
 import { statsOf } from './folder.js';
 import type { TlsOptions } from './options.js';
+import { PeerCertificates } from './peer-certificates.js';
 
 /** Certificates that are reloaded when their files change. */
 export class CredentialFiles {
+  /** The certificates of the replicas at the other ends of the connections that use these. */
+  readonly peers = new PeerCertificates();
   readonly #options: TlsOptions;
   readonly #log: Log;
   #credentials: Credentials;

@@ -160,7 +160,7 @@ export class MonitoringServer {
       access: this.#replica.access(),
       backupAgeMs: this.#replica.backupAgeMs(),
       group: await groupOf(this.#replica.group),
-      unready: notReadyReason(replica, disk),
+      unready: this.#replica.connectionFault() ?? notReadyReason(replica, disk),
       version: version(),
       cluster,
     };

@@ -24,6 +24,8 @@ export class Contact {
   readonly heartbeat: HeldPoll;
   readonly #failures = new FailureLog(LOG_AFTER_MS);
   #lastError: ErrorCode | null = null;
+  /** The message of the last pull that failed. */
+  lastMessage = '';
   /** True if the last pull over the link's own connection succeeded. */
   works = false;
   /** The write, too far ahead of the time of day, that the pull waits for; null if it does not wait. */
@@ -120,6 +122,7 @@ export class Contact {
     const peer = this.#peer;
     this.works = false;
     this.#lastError = code;
+    this.lastMessage = message;
     const isLogged = this.oneWay !== 'in' && !this.#isRetired() && this.#failures.failed(this.#now);
     if (isLogged) this.#context.log.warn({ peer, code }, `cannot pull from replica ${peer}, retrying: ${message}`);
   }

@@ -15,9 +15,12 @@ async function exchange(a: EmbeddedReplica, b: EmbeddedReplica, key: string): Pr
     [a, b],
     [b, a],
   ] as const) {
-    await from.session().collection('shop/').put(`${key}/${from.id}`, 'tea');
+    await from
+      .session()
+      .collection('shop/')
+      .put(`${key}/${addressOf(from)}/${addressOf(to)}`, 'tea');
     const there = to.session().collection('shop/');
-    await expect.poll(() => there.get(`${key}/${from.id}`), { timeout: 40_000 }).toBe('tea');
+    await expect.poll(() => there.get(`${key}/${addressOf(from)}/${addressOf(to)}`), { timeout: 40_000 }).toBe('tea');
   }
 }
 

@@ -280,7 +280,8 @@ export class LinkKeeper {
   /** Handles another linked peer at an address of `kept`. The two may have swapped their addresses. */
   #foundInstead(kept: Kept, address: Address, origin: Origin): void {
     const peer = replicaIdOf(origin);
-    const [other, link] = [this.#keptAs(peer), this.#parts.driver.linkTo(peer)];
+    const other = this.#keptAs(peer);
+    const link = this.#parts.driver.linkTo(peer);
     if (other === undefined || link === undefined) return;
     const formerly = other.addresses.given.filter((one) => !isSameAddress(one, address));
     if (formerly.length > 0) kept.addresses.guess(formerly);

@@ -210,6 +210,26 @@ describe('a link whose address leads to another replica', () => {
     expect(world.status(hub).links.find(({ peer }) => peer === 'van')).toMatchObject({ lastError: null, oneWay: 'in' });
   });
 
+  test("does not take that replica's answer for a sign that the peer has stopped pushing", () => {
+    const hub = start('hub', []);
+    const stranger = world.start('stranger');
+    // It refuses each pull at the moment at which a push has begun.
+    const refusals: (() => void)[] = [];
+    const { pull } = stranger.driver;
+    stranger.driver.pull = (request, done) => void refusals.push(() => pull.call(stranger.driver, request, done));
+    const { beginImport } = hub.driver;
+    const begin: typeof beginImport = (offer, done) => {
+      beginImport(offer, (reply) => world.scheduler.after(10, () => done(reply)));
+      for (const refuse of refusals.splice(0)) refuse();
+    };
+    Object.assign(hub.driver, { beginImport: begin });
+    const van = start('van', [at(hub)], stranger.host.address);
+    world.put(van, 'k');
+    while (world.calls('beginImport') === 0) world.sleep(10);
+    world.sleep(100);
+    expect(world.has(hub, 'k')).toBe(true);
+  });
+
   test.each([
     ['by id', true, 0],
     ['by id', true, 120_000],

@@ -1,7 +1,7 @@
 import { BaristaError } from '../../../base/errors.js';
 import type { ReplicaId } from '../../../base/ids.js';
 import { type Done, fail, type Outcome, succeed } from '../../../base/outcome.js';
-import { isUnreachable } from '../../../base/retry/failures.js';
+import { isUnreachable, mayBeElsewhere } from '../../../base/retry/failures.js';
 import type { PullStep } from '../../core/anti-entropy/integration.js';
 import { pullAhead, substitutesFor } from '../../core/anti-entropy/pull-ahead.js';
 import type { PullBatch, PullRequest } from '../../core/messages/messages.js';
@@ -176,7 +176,7 @@ export class Pull<Op> {
 
 /** True if the peer itself answered. */
 function isAnswered(outcome: Outcome<unknown>): boolean {
-  return outcome.ok || !(isUnreachable(outcome.error.code) || outcome.error.code === 'ERR_CLOSED');
+  return outcome.ok || !(mayBeElsewhere(outcome.error.code) || outcome.error.code === 'ERR_CLOSED');
 }
 
 /**

@@ -52,6 +52,15 @@ describe('the connections of a listener', () => {
     expect(evicted()).toEqual([false, false, false]);
   });
 
+  test('count as full only while none may be evicted', () => {
+    fill(0);
+    expect(table.isFull).toBe(false);
+    for (const connection of connections) connection.isIdle = false;
+    expect(table.isFull).toBe(true);
+    table.remove(connections[0]);
+    expect(table.isFull).toBe(false);
+  });
+
   test('are closed, largest first, while together they hold too much memory', () => {
     fill(0);
     table.holds(connections[0], 30);

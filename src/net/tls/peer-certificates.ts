@@ -14,8 +14,8 @@ const REJECTION_MS = 3_600_000;
 
 /** Remembers the certificates that other replicas have presented since the start, for the status. */
 export class PeerCertificates {
-  readonly #periods = new Map<ReplicaId, { readonly begins: number; readonly ends: number }>();
-  readonly #rejections = new Map<ReplicaId, { readonly reason: string; readonly at: number }>();
+  readonly #periods = new Map<string, { readonly begins: number; readonly ends: number }>();
+  readonly #rejections = new Map<string, { readonly reason: string; readonly at: number }>();
 
   accepted(certificate: X509Certificate): void {
     const id = replicaIn(certificate);
@@ -46,12 +46,12 @@ export class PeerCertificates {
 }
 
 /** The replica that a certificate names; null if it names none. */
-export function replicaIn(certificate: X509Certificate): ReplicaId | null {
+export function replicaIn(certificate: X509Certificate): string | null {
   const { principal } = subjectOf(certificate);
   return principal?.kind === 'replica' ? baseIdOf(principal.id as ReplicaId) : null;
 }
 
-function remember<T>(table: Map<ReplicaId, T>, id: ReplicaId, value: T): void {
+function remember<T>(table: Map<string, T>, id: string, value: T): void {
   table.delete(id);
   table.set(id, value);
   const [oldest] = table.keys();

@@ -1361,6 +1361,50 @@ struct PullBatch {
   25: optional PackedWrites restrictions
   /** The number of writes that the requester lacks, and does not take from this restricted responder. Absent: 0. */
   26: optional i64 stranded
+  /** True if inspections wait for the requester. It fetches them with `nextInspection`. */
+  27: optional bool hasInspections
+}
+
+/** The read-only calls that a replica answers over its link, for a caller that cannot reach it. */
+enum InspectionCall {
+  STATUS = 1
+  HOLDS = 2
+  DIGEST = 3
+  CHECK_ATTACHMENTS = 4
+  READ_ATTACHMENT = 5
+}
+
+struct InspectionQuestion {
+  1: required InspectionCall call
+  /** The struct of the call's arguments, in the binary protocol. */
+  2: required binary request
+}
+
+struct InspectRequest {
+  1: required string peer
+  2: required InspectionQuestion question
+  /** How long the peer may take, at most 15 minutes. */
+  3: required i32 budgetMs
+}
+
+struct InspectReply {
+  /** The struct of the call's result or failure, in the binary protocol. */
+  1: required binary result
+}
+
+struct NextInspectionRequest {
+  1: required string sender
+  /** How long to wait for the next inspection, at most 10 seconds. */
+  2: required i32 budgetMs
+  /** The number and the result of the last inspection; absent in the first call. */
+  3: optional i64 number
+  4: optional binary result
+}
+
+/** Both fields are absent if no inspection waits. */
+struct NextInspectionReply {
+  1: optional i64 number
+  2: optional InspectionQuestion question
 }
 
 /** Asks every replica which of the given writes it has, on behalf of a waiting caller. Neighbours forward it. */
@@ -1420,6 +1464,8 @@ service Replication {
   EmptyMessage news(1: NewsRequest request) throws (1: Failure failure)
   /** Lists the content that the replica is waiting for, so that a peer that it cannot reach can upload it. */
   MissingAttachmentsReply missingAttachments(1: MissingAttachmentsRequest request) throws (1: Failure failure)
+  /** Returns the result of the sender's last inspection, and fetches its next. Replicas up to 0.4.0 do not have this call. */
+  NextInspectionReply nextInspection(1: NextInspectionRequest request) throws (1: Failure failure)
 }
 
 // --------------------------------------------------------------------------------- for operators and for the master
@@ -1864,6 +1910,8 @@ service Admin {
   CheckAttachmentsReply checkAttachments(1: CheckAttachmentsRequest request) throws (1: Failure failure)
   /** Stores the time of a backup for the metrics. Replicas up to 0.3.0 do not have this call. */
   EmptyMessage recordBackup(1: RecordBackupRequest request) throws (1: Failure failure)
+  /** Passes a call on to a peer that is connected to this replica. Replicas up to 0.4.0 do not have this call. */
+  InspectReply inspect(1: InspectRequest request) throws (1: Failure failure)
 }
 
 /*

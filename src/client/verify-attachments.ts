@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { toBaristaError } from '../base/errors.js';
 import { promised } from '../base/outcome.js';
 import type { AttachmentName, CheckAttachmentsReply, ReadAttachmentReply } from '../kv/core/messages/attachment.js';
-import type { ReplicaConnection } from '../rpc/client.js';
+import type { InspectedReplica } from './inspected-replica.js';
 
 /** The extra time that a replica may take to hash the largest attachment. */
 const HASH_MS = 600_000;
@@ -21,7 +21,7 @@ export interface AttachmentCheck {
  * null for a replica of an earlier release, which stores no content.
  */
 export async function checkAttachments(
-  replica: ReplicaConnection,
+  replica: InspectedReplica,
   budgetMs: number,
   timeoutMs: number,
 ): Promise<AttachmentCheck | null> {

@@ -1,31 +1,24 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../base/address.js';
-import { formatAddress } from '../base/address.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
-import { type Origin, type ReplicaId, replicaIdOf } from '../base/ids.js';
+import type { Origin } from '../base/ids.js';
 import { CLOCK_ERROR_MS } from '../base/limits.js';
 import { promised } from '../base/outcome.js';
 import { printable } from '../base/printable.js';
-import { retiredPeers } from '../kv/core/membership/retired-peers.js';
-import type { Status } from '../kv/core/messages/admin.js';
 import type { DigestReply, DigestRequest } from '../kv/core/messages/digest.js';
 import type { HoldsReply } from '../kv/core/messages/read.js';
 import { VersionVector } from '../kv/core/model/version-vector.js';
 import type { ReplicaConnection } from '../rpc/client.js';
 import { awaitClaims } from './await-claims.js';
 import { type Comparison, compareReplicas } from './comparison.js';
+import { type Connected, connectAll } from './connect-all.js';
+import type { InspectedReplica } from './inspected-replica.js';
 import { retrying } from './session/retrying.js';
 import { millisecondsOf } from './session/stamp.js';
 import { checkAttachments } from './verify-attachments.js';
 
 /** Limits the attempts of a call before its replica is skipped. */
 const RETRIES = { attemptsMax: 3, pauseMs: 1_000 };
-
-interface Connected {
-  readonly connection: ReplicaConnection;
-  readonly address: Address;
-  readonly status: Status;
-}
 
 /** The writes of an origin that a replica is missing: those after an accept time. */
 interface MissingWrites {
@@ -65,7 +58,7 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
     return connection;
   };
   try {
-    const replicas = await comparable(await connectAll(options, open, skip), timeoutMs, skip);
+    const replicas = await comparable(await connectAll(options.at, timeoutMs, open, skip), timeoutMs, skip);
     if (replicas.length < 2) {
       const message = replicas.length === 0 ? 'no replica can be compared' : 'there is only one replica to compare';
       const advice = isWhole
@@ -78,9 +71,9 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
       unclaimedAt(replicas, replicationTimeoutMs, timeoutMs),
       followsTimeOfDay(replicas[0] as Connected, timeoutMs),
     ]);
-    const compared = replicas.map(({ connection, address, status: { origin } }) => ({
+    const compared = replicas.map(({ connection, where, status: { origin } }) => ({
       origin,
-      digest: (asked: DigestRequest) => digest(connection, asked, timeoutMs, printable(formatAddress(address))),
+      digest: (asked: DigestRequest) => digest(connection, asked, timeoutMs, where),
     }));
     const comparison = await compareReplicas(compared, sleep);
     const checks = await Promise.all(
@@ -117,47 +110,6 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
   }
 }
 
-/** Connects to the given replicas and, transitively, to their peers. Each replica is visited once. A retired
- * replica is visited only if it was given. */
-async function connectAll(
-  { at, timeoutMs }: VerifyOptions,
-  open: (address: Address) => ReplicaConnection,
-  skip: (where: string, thrown: unknown) => void,
-): Promise<readonly Connected[]> {
-  const reached = new Map<ReplicaId, Connected>();
-  const failed = new Map<ReplicaId, unknown>();
-  const asked = new Set<string>();
-  const left: { readonly address: Address; readonly peer: ReplicaId | null }[] = at.map((address) => ({
-    address,
-    peer: null,
-  }));
-  // A retirement or a return may not have reached every replica yet, so all their statuses count.
-  const [ended, known] = [new Set<Origin>(), new Set<Origin>()];
-  let retired: ReadonlySet<ReplicaId> = new Set();
-  for (let next = left.shift(); next !== undefined; next = left.shift()) {
-    const { address, peer } = next;
-    const name = printable(formatAddress(address));
-    if (asked.has(name) || (peer !== null && reached.has(peer))) continue;
-    asked.add(name);
-    const connection = open(address);
-    try {
-      const status = await promised<Status>((done) => connection.status(timeoutMs, done));
-      const id = replicaIdOf(status.origin);
-      if (reached.has(id)) continue;
-      reached.set(id, { connection, address, status });
-      for (const origin of status.retired) ended.add(origin);
-      for (const [origin] of status.seen.entries()) known.add(origin);
-      retired = retiredPeers(ended, known);
-      left.push(...status.links.filter((link) => !retired.has(link.peer)));
-    } catch (thrown) {
-      if (peer === null) skip(name, thrown);
-      else failed.set(peer, thrown);
-    }
-  }
-  for (const [peer, thrown] of failed) if (!reached.has(peer) && !retired.has(peer)) skip(`replica ${peer}`, thrown);
-  return [...reached.values()];
-}
-
 /** Returns the replicas that can be compared. Replicas of release 0.1.0 cannot. */
 async function comparable(
   reached: readonly Connected[],
@@ -166,7 +118,7 @@ async function comparable(
 ): Promise<readonly Connected[]> {
   const replicas: Connected[] = [];
   for (const replica of reached) {
-    const { connection, address, status } = replica;
+    const { connection, where, status } = replica;
     const cluster = reached[0]?.status.terms.cluster;
     try {
       if (status.terms.cluster !== cluster) {
@@ -175,7 +127,7 @@ async function comparable(
       }
       // Requests an empty range, to check that the replica supports digests.
       const nothing = { after: '\u0000', upTo: '\u0000', ends: [], keysMax: 1, details: false, asOf: 0 };
-      await digest(connection, nothing, timeoutMs, printable(formatAddress(address)));
+      await digest(connection, nothing, timeoutMs, where);
       replicas.push(replica);
     } catch (thrown) {
       skip(`replica ${printable(status.origin)}`, thrown);
@@ -185,7 +137,7 @@ async function comparable(
 }
 
 async function digest(
-  connection: ReplicaConnection,
+  connection: InspectedReplica,
   request: DigestRequest,
   timeoutMs: number,
   where: string,

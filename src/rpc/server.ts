@@ -23,6 +23,7 @@ import { type Admitted, type Arrival, SecureListener } from '../net/secure-liste
 import { throttledLog } from '../net/throttled-log.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
 import { Turns } from '../net/turns.js';
+import type { InspectionService } from './inspection.js';
 import type { RecordBackup } from './record-backup.js';
 import { ServerConnection, servedMethods } from './server-connection.js';
 
@@ -35,6 +36,8 @@ export interface ListenOptions {
   readonly group?: GroupService;
   /** Absent if the server keeps no record of backups. */
   readonly recordBackup?: RecordBackup;
+  /** Absent if the server passes on no inspections. */
+  readonly inspections?: InspectionService;
   /** The server's certificates; absent: plain TCP without authentication. */
   readonly tls?: CredentialFiles | null;
   /** Overrides for the defaults in limits.ts. */
@@ -76,7 +79,13 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
   const settings = {
     table,
     turns,
-    methods: servedMethods(options.service, options.group ?? NO_GROUP, options.metrics, options.recordBackup),
+    methods: servedMethods(
+      options.service,
+      options.group ?? NO_GROUP,
+      options.metrics,
+      options.recordBackup,
+      options.inspections,
+    ),
     onArriving: () => options.service.arriving(),
     frameBytesMax: options.frameBytesMax ?? FRAME_BYTES_MAX,
     stallMsMax: options.stallMsMax ?? STALL_MS_MAX,

@@ -68,6 +68,7 @@ import {
   sqlReply,
   sqlRequest,
 } from './group/sql-codec.js';
+import { inspectReply, inspectRequest, nextInspectionReply, nextInspectionRequest } from './inspection.js';
 import {
   clockRepair,
   digestReply,
@@ -388,7 +389,7 @@ export const authenticateReply: Codec<AuthenticateReply> = structOf<Authenticate
   .build((name) => ({ user: { kind: 'user', name } }));
 
 /** The calls of the store, of the group, and of the server itself. */
-export type ServedCallName = CallName | GroupCallName | 'recordBackup';
+export type ServedCallName = CallName | GroupCallName | 'recordBackup' | 'inspect' | 'nextInspection';
 
 /** The encoding of a method's replies. */
 export interface ReplyForm<Reply> {
@@ -477,6 +478,8 @@ export const METHODS = {
     attachments.checkAttachmentsReply,
   ),
   recordBackup: method('recordBackup', 'Admin', 'recordBackup', recordBackupRequest, empty),
+  inspect: method('inspect', 'Admin', 'inspect', inspectRequest, inspectReply),
+  nextInspection: method('nextInspection', 'Replication', 'nextInspection', nextInspectionRequest, nextInspectionReply),
   change: method('agree', 'Tree', 'change', changeRequest, changeReply),
   changeMany: method('changeMany', 'Tree', 'changeMany', changeManyRequest, changeManyReply),
   openSession: method('agree', 'Tree', 'openSession', sessionRequest, changeReply),

@@ -112,18 +112,35 @@ export class AccessControl {
 
   /** Returns why a caller may not record a backup, or null. It takes the same permission as making one. */
   refusalToRecordBackup(principal: Principal): BaristaError | null {
-    const refusal = this.#refusalToBackUp(principal);
-    if (refusal !== null) this.#denials.denied(principal, 'recordBackup', refusal);
+    return this.#logged(principal, 'recordBackup', this.#refusalOf(principal, 'exportBatch', 'back up'));
+  }
+
+  /** Returns why a caller may not inspect a peer, or null. It takes the same permission as comparing this replica. */
+  refusalToInspect(principal: Principal): BaristaError | null {
+    return this.#logged(principal, 'inspect', this.#refusalOf(principal, 'digest', 'inspect the peers of'));
+  }
+
+  /** Returns why a caller may not answer the inspections of replica `id`, or null. Only that replica may. */
+  refusalToAnswerFor(id: ReplicaId, principal: Principal): BaristaError | null {
+    const own = baseIdOf(id);
+    const isItself = principal.kind === 'replica' && baseIdOf(principal.id as ReplicaId) === own;
+    if (isItself) return this.#logged(principal, 'nextInspection', this.isRevoked(own) ? revoked(own) : null);
+    const refusal = new BaristaError('ERR_DENIED', `only replica ${printable(own)} may answer its inspections`);
+    return this.#logged(principal, 'nextInspection', refusal);
+  }
+
+  #logged(principal: Principal, call: string, refusal: BaristaError | null): BaristaError | null {
+    if (refusal !== null) this.#denials.denied(principal, call, refusal);
     return refusal;
   }
 
-  #refusalToBackUp(principal: Principal): BaristaError | null {
+  /** The refusal of a call that takes the permissions of `like`, and that no other replica may make. */
+  #refusalOf(principal: Principal, like: 'exportBatch' | 'digest', action: string): BaristaError | null {
     if (principal.kind === 'anybody') return null;
     if (principal.kind === 'nobody') return unknownCaller();
-    if (principal.kind === 'user')
-      return refusalOfUser(needsOf('exportBatch', undefined), principal, this.#permissions);
+    if (principal.kind === 'user') return refusalOfUser(needsOf(like, undefined), principal, this.#permissions);
     if (baseIdOf(principal.id as ReplicaId) === this.#permissions.self) return null;
-    return new BaristaError('ERR_DENIED', `replica ${printable(principal.id)} may not back up another replica`);
+    return new BaristaError('ERR_DENIED', `replica ${printable(principal.id)} may not ${action} another replica`);
   }
 
   isRevoked(replica: string): boolean {

@@ -43,6 +43,9 @@ import { CertificateWatch, ownCertificates } from './certificates.js';
 import type { DataOptions } from './data.js';
 import { type Environment, SYSTEM } from './environment.js';
 import { FileGroupDisk } from './group-disk.js';
+import { announcingInspections, servedInspections } from './inspection/inspections.js';
+import { InspectionRelay } from './inspection/relay.js';
+import { InspectionResponder } from './inspection/responder.js';
 import { coreLimitsOf } from './memory-budget.js';
 import { certificateFault, certificateNotices } from './metrics/certificate-notices.js';
 import type { DiskWatch } from './metrics/disk-watch.js';
@@ -241,6 +244,7 @@ export async function startReplica(
       blockingAnswersMax: options.blockingAnswersMax ?? DEFAULT_SETTINGS.blockingAnswersMax,
     },
     onShutdown: options.onShutdown,
+    onInspected: (peer) => responder?.fetchFrom(peer),
   });
   const attachments = new AttachmentService({
     store: contents,
@@ -262,6 +266,9 @@ export async function startReplica(
   let uplink: Uplink | null = null;
   let stalls: StallWatch | null = null;
   let keeper: LinkKeeper | null = null;
+  let responder: InspectionResponder | null = null;
+  const contactOf = (peer: ReplicaId) => driver.linkTo(peer)?.contact;
+  const relay = new InspectionRelay({ contactOf, timers, firstNumber: Math.floor(wallClock.now()) });
   // A script may initialize a group from the replicas that its master runs.
   const groupName = options.group ?? (options.hasMaster ? cluster : undefined);
   const databases = options.sql === true ? await openDatabases(options.dataDir, log) : undefined;
@@ -371,6 +378,8 @@ export async function startReplica(
     baristaSql?.close();
     uplink?.close();
     stalls?.close();
+    relay.close();
+    responder?.close();
     keeper?.close();
     driver.close();
     const released = attachments.close();
@@ -386,11 +395,32 @@ export async function startReplica(
       const { host, port } = options.listen;
       const stallWatch = new StallWatch({ clock: machineClock, timers }, retryWindowMs);
       stalls = stallWatch;
-      const open = withoutReserved({ ...served(driver, stallWatch, () => keeper), ...attachments.calls, status });
+      const ofStore = served(driver, stallWatch, () => keeper);
+      const pull = announcingInspections(ofStore.pull, relay);
+      const open = withoutReserved({ ...ofStore, ...attachments.calls, status, pull });
+      responder = new InspectionResponder({
+        self: () => data.id(),
+        service: open,
+        reach: (expects) => {
+          const address = driver.linkTo(expects)?.address;
+          return address === undefined ? null : new ReplicaConnection({ address, secure, expects, isBudgeted: true });
+        },
+      });
+      const inspections = servedInspections(relay, control);
       const service = { ...(control?.guard(open) ?? open), arriving: () => driver.arriving() };
       if (group !== null) await promised<void>((done) => group.open(done));
       const answers = group === null ? NO_GROUP : (control?.guardGroup(group) ?? group);
-      const serving = { host, port, service, group: answers, recordBackup, tls: certificates, log, metrics };
+      const serving = {
+        host,
+        port,
+        service,
+        group: answers,
+        recordBackup,
+        inspections,
+        tls: certificates,
+        log,
+        metrics,
+      };
       const listening = await promised<Listener>((done) => environment.listen(serving, done));
       listener = listening;
       if (group !== null && options.metadrPort !== undefined) {

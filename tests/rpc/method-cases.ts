@@ -74,6 +74,8 @@ export const CALLS = [
     missingAttachments: { skip: 1 },
     checkAttachments: { after: 'k' },
     recordBackup: { ageMs: 5 },
+    inspect: { peer: 'van', question: { call: 'status', request: Uint8Array.of(0) }, budgetMs: 5 },
+    nextInspection: { from: 'van', budgetMs: 1, number: 1, result: Uint8Array.of(0) },
   }).map(([name, request]) => ({ name, method: METHODS[name], frame: callFrame(METHODS[name], request) })),
   { name: 'holds', method: METHODS.holds, frame: callFrame(METHODS.holds, { needs, budgetMs: 1 }) },
   {

@@ -66,6 +66,8 @@ export interface DriverConfig extends DriverContext {
   readonly metrics?: Metrics | undefined;
   /** Called once, after a shutdown request was acknowledged. */
   readonly onShutdown: () => void;
+  /** Called when a peer says that inspections wait for this replica. */
+  readonly onInspected?: (peer: ReplicaId) => void;
   /** Gives the storage an incarnation above its current one and `latest`, for `openReplica` to open as `id`. */
   readonly reincarnate: (done: Done<void>, latest: number, id: ReplicaId) => void;
 }
@@ -508,6 +510,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     done: Done<Integrated | DeferredPull | Refused | Renewal>,
     askedAt: number | null = null,
   ): void {
+    if (batch.hasInspections === true) this.#config.onInspected?.(peer);
     if (this.#outage.ofWrites !== null) return done(fail(this.#outage.ofWrites));
     if (!this.#requests.has(request)) {
       return done(

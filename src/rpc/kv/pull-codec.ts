@@ -266,6 +266,7 @@ export const pullBatch: Codec<PullBatch<KvOperation>> = structOf<PullBatch<KvOpe
       recovered: optional(24, list(recoveredRuns)),
       restrictions: optional(25, packedWrites),
       stranded: optional(26, time),
+      hasInspections: optional(27, bool),
     },
     (from, resumed, writes, seen, more, standing, store, left, report) => {
       return { from, resumed, writes, seen, more, standing, store, left, report };

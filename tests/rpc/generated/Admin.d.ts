@@ -18,6 +18,7 @@ import TieBreak = ttypes.TieBreak
 import ClockKind = ttypes.ClockKind
 import HistoryKind = ttypes.HistoryKind
 import Compression = ttypes.Compression
+import InspectionCall = ttypes.InspectionCall
 import LinkAsker = ttypes.LinkAsker
 import OneWay = ttypes.OneWay
 import Space = ttypes.Space
@@ -133,6 +134,11 @@ import Comparison = ttypes.Comparison
 import Attestation = ttypes.Attestation
 import Report = ttypes.Report
 import PullBatch = ttypes.PullBatch
+import InspectionQuestion = ttypes.InspectionQuestion
+import InspectRequest = ttypes.InspectRequest
+import InspectReply = ttypes.InspectReply
+import NextInspectionRequest = ttypes.NextInspectionRequest
+import NextInspectionReply = ttypes.NextInspectionReply
 import Survey = ttypes.Survey
 import SurveyAnswer = ttypes.SurveyAnswer
 import NewsRequest = ttypes.NewsRequest
@@ -353,6 +359,16 @@ declare class Client {
      * Stores the time of a backup for the metrics. Replicas up to 0.3.0 do not have this call.
      */
     recordBackup(request: RecordBackupRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
+
+    /**
+     * Passes a call on to a peer that is connected to this replica. Replicas up to 0.4.0 do not have this call.
+     */
+    inspect(request: InspectRequest): Promise<InspectReply>;
+
+    /**
+     * Passes a call on to a peer that is connected to this replica. Replicas up to 0.4.0 do not have this call.
+     */
+    inspect(request: InspectRequest, callback?: (error: ttypes.Failure, response: InspectReply)=>void): void;
   }
 
 declare class Processor {
@@ -375,4 +391,5 @@ declare class Processor {
     process_shutdown(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_checkAttachments(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_recordBackup(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_inspect(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
 }

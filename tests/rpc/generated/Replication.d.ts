@@ -18,6 +18,7 @@ import TieBreak = ttypes.TieBreak
 import ClockKind = ttypes.ClockKind
 import HistoryKind = ttypes.HistoryKind
 import Compression = ttypes.Compression
+import InspectionCall = ttypes.InspectionCall
 import LinkAsker = ttypes.LinkAsker
 import OneWay = ttypes.OneWay
 import Space = ttypes.Space
@@ -133,6 +134,11 @@ import Comparison = ttypes.Comparison
 import Attestation = ttypes.Attestation
 import Report = ttypes.Report
 import PullBatch = ttypes.PullBatch
+import InspectionQuestion = ttypes.InspectionQuestion
+import InspectRequest = ttypes.InspectRequest
+import InspectReply = ttypes.InspectReply
+import NextInspectionRequest = ttypes.NextInspectionRequest
+import NextInspectionReply = ttypes.NextInspectionReply
 import Survey = ttypes.Survey
 import SurveyAnswer = ttypes.SurveyAnswer
 import NewsRequest = ttypes.NewsRequest
@@ -269,6 +275,16 @@ declare class Client {
      * Lists the content that the replica is waiting for, so that a peer that it cannot reach can upload it.
      */
     missingAttachments(request: MissingAttachmentsRequest, callback?: (error: ttypes.Failure, response: MissingAttachmentsReply)=>void): void;
+
+    /**
+     * Returns the result of the sender's last inspection, and fetches its next. Replicas up to 0.4.0 do not have this call.
+     */
+    nextInspection(request: NextInspectionRequest): Promise<NextInspectionReply>;
+
+    /**
+     * Returns the result of the sender's last inspection, and fetches its next. Replicas up to 0.4.0 do not have this call.
+     */
+    nextInspection(request: NextInspectionRequest, callback?: (error: ttypes.Failure, response: NextInspectionReply)=>void): void;
   }
 
 declare class Processor {
@@ -279,4 +295,5 @@ declare class Processor {
     process_pull(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_news(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_missingAttachments(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_nextInspection(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
 }

@@ -79,6 +79,17 @@ declare enum Compression {
 }
 
 /**
+ * The read-only calls that a replica answers over its link, for a caller that cannot reach it.
+ */
+declare enum InspectionCall {
+  STATUS = 1,
+  HOLDS = 2,
+  DIGEST = 3,
+  CHECK_ATTACHMENTS = 4,
+  READ_ATTACHMENT = 5,
+}
+
+/**
  * The side that asks for a link.
  */
 declare enum LinkAsker {
@@ -1373,8 +1384,49 @@ declare class PullBatch {
     public recovered?: RecoveredRuns[];
     public restrictions?: PackedWrites;
     public stranded?: Int64;
+    public hasInspections?: boolean;
 
-      constructor(args?: { sender: Origin; resumed: boolean; writes: PackedWrites; seen: VectorEntry[]; more: boolean; standing: Standing; store?: StorePage; left?: Int64; report?: Report; replaced?: VectorEntry[]; edition?: number; number?: Int64; follows?: Int64; horizon?: Horizon; corrections?: Correction[]; comparison?: Comparison; starts?: OriginStarts[]; forks?: Fork[]; gaps?: Gap[]; wall?: WallReport; skip?: ClockSkip; startsDigest?: Int64; recovered?: RecoveredRuns[]; restrictions?: PackedWrites; stranded?: Int64; });
+      constructor(args?: { sender: Origin; resumed: boolean; writes: PackedWrites; seen: VectorEntry[]; more: boolean; standing: Standing; store?: StorePage; left?: Int64; report?: Report; replaced?: VectorEntry[]; edition?: number; number?: Int64; follows?: Int64; horizon?: Horizon; corrections?: Correction[]; comparison?: Comparison; starts?: OriginStarts[]; forks?: Fork[]; gaps?: Gap[]; wall?: WallReport; skip?: ClockSkip; startsDigest?: Int64; recovered?: RecoveredRuns[]; restrictions?: PackedWrites; stranded?: Int64; hasInspections?: boolean; });
+  }
+
+declare class InspectionQuestion {
+    public call: InspectionCall;
+    public request: Buffer;
+
+      constructor(args?: { call: InspectionCall; request: Buffer; });
+  }
+
+declare class InspectRequest {
+    public peer: string;
+    public question: InspectionQuestion;
+    public budgetMs: number;
+
+      constructor(args?: { peer: string; question: InspectionQuestion; budgetMs: number; });
+  }
+
+declare class InspectReply {
+    public result: Buffer;
+
+      constructor(args?: { result: Buffer; });
+  }
+
+declare class NextInspectionRequest {
+    public sender: string;
+    public budgetMs: number;
+    public number?: Int64;
+    public result?: Buffer;
+
+      constructor(args?: { sender: string; budgetMs: number; number?: Int64; result?: Buffer; });
+  }
+
+/**
+ * Both fields are absent if no inspection waits.
+ */
+declare class NextInspectionReply {
+    public number?: Int64;
+    public question?: InspectionQuestion;
+
+      constructor(args?: { number?: Int64; question?: InspectionQuestion; });
   }
 
 /**

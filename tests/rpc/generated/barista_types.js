@@ -69,6 +69,18 @@ ttypes.Compression = {
   '2' : 'DEFLATE',
   'DEFLATE' : 2
 };
+ttypes.InspectionCall = {
+  '1' : 'STATUS',
+  'STATUS' : 1,
+  '2' : 'HOLDS',
+  'HOLDS' : 2,
+  '3' : 'DIGEST',
+  'DIGEST' : 3,
+  '4' : 'CHECK_ATTACHMENTS',
+  'CHECK_ATTACHMENTS' : 4,
+  '5' : 'READ_ATTACHMENT',
+  'READ_ATTACHMENT' : 5
+};
 ttypes.LinkAsker = {
   '1' : 'OPERATOR',
   'OPERATOR' : 1,
@@ -10638,6 +10650,7 @@ const PullBatch = module.exports.PullBatch = class {
     this.recovered = null;
     this.restrictions = null;
     this.stranded = null;
+    this.hasInspections = null;
     if (args) {
       if (args.sender !== undefined && args.sender !== null) {
         this.sender = new ttypes.Origin(args.sender);
@@ -10725,6 +10738,9 @@ const PullBatch = module.exports.PullBatch = class {
       }
       if (args.stranded !== undefined && args.stranded !== null) {
         this.stranded = args.stranded;
+      }
+      if (args.hasInspections !== undefined && args.hasInspections !== null) {
+        this.hasInspections = args.hasInspections;
       }
     }
   }
@@ -10987,6 +11003,13 @@ const PullBatch = module.exports.PullBatch = class {
           input.skip(ftype);
         }
         break;
+        case 27:
+        if (ftype == Thrift.Type.BOOL) {
+          this.hasInspections = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -11170,6 +11193,389 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.stranded !== null && this.stranded !== undefined) {
       output.writeFieldBegin('stranded', Thrift.Type.I64, 26);
       output.writeI64(this.stranded);
+      output.writeFieldEnd();
+    }
+    if (this.hasInspections !== null && this.hasInspections !== undefined) {
+      output.writeFieldBegin('hasInspections', Thrift.Type.BOOL, 27);
+      output.writeBool(this.hasInspections);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const InspectionQuestion = module.exports.InspectionQuestion = class {
+  constructor(args) {
+    this.call = null;
+    this.request = null;
+    if (args) {
+      if (args.call !== undefined && args.call !== null) {
+        this.call = args.call;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field call is unset!');
+      }
+      if (args.request !== undefined && args.request !== null) {
+        this.request = args.request;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field request is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I32) {
+          this.call = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.request = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('InspectionQuestion');
+    if (this.call !== null && this.call !== undefined) {
+      output.writeFieldBegin('call', Thrift.Type.I32, 1);
+      output.writeI32(this.call);
+      output.writeFieldEnd();
+    }
+    if (this.request !== null && this.request !== undefined) {
+      output.writeFieldBegin('request', Thrift.Type.STRING, 2);
+      output.writeBinary(this.request);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const InspectRequest = module.exports.InspectRequest = class {
+  constructor(args) {
+    this.peer = null;
+    this.question = null;
+    this.budgetMs = null;
+    if (args) {
+      if (args.peer !== undefined && args.peer !== null) {
+        this.peer = args.peer;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field peer is unset!');
+      }
+      if (args.question !== undefined && args.question !== null) {
+        this.question = new ttypes.InspectionQuestion(args.question);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field question is unset!');
+      }
+      if (args.budgetMs !== undefined && args.budgetMs !== null) {
+        this.budgetMs = args.budgetMs;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field budgetMs is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.peer = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.question = new ttypes.InspectionQuestion();
+          this.question.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.budgetMs = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('InspectRequest');
+    if (this.peer !== null && this.peer !== undefined) {
+      output.writeFieldBegin('peer', Thrift.Type.STRING, 1);
+      output.writeString(this.peer);
+      output.writeFieldEnd();
+    }
+    if (this.question !== null && this.question !== undefined) {
+      output.writeFieldBegin('question', Thrift.Type.STRUCT, 2);
+      this.question.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.budgetMs !== null && this.budgetMs !== undefined) {
+      output.writeFieldBegin('budgetMs', Thrift.Type.I32, 3);
+      output.writeI32(this.budgetMs);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const InspectReply = module.exports.InspectReply = class {
+  constructor(args) {
+    this.result = null;
+    if (args) {
+      if (args.result !== undefined && args.result !== null) {
+        this.result = args.result;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field result is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.result = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 0:
+          input.skip(ftype);
+          break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('InspectReply');
+    if (this.result !== null && this.result !== undefined) {
+      output.writeFieldBegin('result', Thrift.Type.STRING, 1);
+      output.writeBinary(this.result);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const NextInspectionRequest = module.exports.NextInspectionRequest = class {
+  constructor(args) {
+    this.sender = null;
+    this.budgetMs = null;
+    this.number = null;
+    this.result = null;
+    if (args) {
+      if (args.sender !== undefined && args.sender !== null) {
+        this.sender = args.sender;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field sender is unset!');
+      }
+      if (args.budgetMs !== undefined && args.budgetMs !== null) {
+        this.budgetMs = args.budgetMs;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field budgetMs is unset!');
+      }
+      if (args.number !== undefined && args.number !== null) {
+        this.number = args.number;
+      }
+      if (args.result !== undefined && args.result !== null) {
+        this.result = args.result;
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.sender = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I32) {
+          this.budgetMs = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.number = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.STRING) {
+          this.result = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('NextInspectionRequest');
+    if (this.sender !== null && this.sender !== undefined) {
+      output.writeFieldBegin('sender', Thrift.Type.STRING, 1);
+      output.writeString(this.sender);
+      output.writeFieldEnd();
+    }
+    if (this.budgetMs !== null && this.budgetMs !== undefined) {
+      output.writeFieldBegin('budgetMs', Thrift.Type.I32, 2);
+      output.writeI32(this.budgetMs);
+      output.writeFieldEnd();
+    }
+    if (this.number !== null && this.number !== undefined) {
+      output.writeFieldBegin('number', Thrift.Type.I64, 3);
+      output.writeI64(this.number);
+      output.writeFieldEnd();
+    }
+    if (this.result !== null && this.result !== undefined) {
+      output.writeFieldBegin('result', Thrift.Type.STRING, 4);
+      output.writeBinary(this.result);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const NextInspectionReply = module.exports.NextInspectionReply = class {
+  constructor(args) {
+    this.number = null;
+    this.question = null;
+    if (args) {
+      if (args.number !== undefined && args.number !== null) {
+        this.number = args.number;
+      }
+      if (args.question !== undefined && args.question !== null) {
+        this.question = new ttypes.InspectionQuestion(args.question);
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.number = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.question = new ttypes.InspectionQuestion();
+          this.question.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('NextInspectionReply');
+    if (this.number !== null && this.number !== undefined) {
+      output.writeFieldBegin('number', Thrift.Type.I64, 1);
+      output.writeI64(this.number);
+      output.writeFieldEnd();
+    }
+    if (this.question !== null && this.question !== undefined) {
+      output.writeFieldBegin('question', Thrift.Type.STRUCT, 2);
+      this.question.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

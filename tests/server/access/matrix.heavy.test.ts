@@ -73,6 +73,8 @@ const ROWS = {
   missingAttachments: { admits: `carrier ${PEERS}` },
   checkAttachments: { admits: 'admin' },
   recordBackup: { admits: 'carrier' },
+  inspect: { admits: 'admin' },
+  nextInspection: { admits: PEERS, with: (_, { caller }) => ({ from: caller }) },
   holds: { admits: ANY_USER },
   writeState: { admits: `${ANY_USER} authority` },
   authenticate: { admits: CALLERS.join(' '), with: () => ({ token: 'reader:secret' }) },

@@ -56,6 +56,8 @@ const SERVICES: Readonly<Record<MethodName, ServiceName>> = {
   missingAttachments: 'replication',
   checkAttachments: 'admin',
   recordBackup: 'admin',
+  inspect: 'admin',
+  nextInspection: 'replication',
   pull: 'replication',
   news: 'replication',
   status: 'admin',

@@ -177,6 +177,8 @@ export interface PullBatch<Op> extends Announcements {
   readonly restrictions?: readonly Write<Op>[] | undefined;
   /** The number of writes that the requester lacks, and does not take from this restricted responder; absent: 0. */
   readonly stranded?: number | undefined;
+  /** True if inspections wait for the requester at the responder. The core neither sets nor reads it. */
+  readonly hasInspections?: boolean | undefined;
 }
 
 /** What a batch, or the end of a bundle, says besides its writes. An absent list is empty. */

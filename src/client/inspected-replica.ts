@@ -1,0 +1,49 @@
+import { BaristaError } from '../base/errors.js';
+import type { ReplicaId } from '../base/ids.js';
+import { type Done, fail } from '../base/outcome.js';
+import { type Asking, Caller } from '../kv/core/messages/calls.js';
+import type { KvOperation } from '../kv/machine/kv.js';
+import type { ReplicaConnection } from '../rpc/client.js';
+import type { InspectionCall, InspectReply, InspectRequest } from '../rpc/inspection.js';
+import { decoded, encoded } from '../rpc/kv/bundle-codec.js';
+import { methodOf } from '../rpc/services.js';
+
+/** The additional time for the peer to fetch a call and return its result over a slow link, in milliseconds. */
+const LINK_MS = 60_000;
+
+/** A replica that can be compared with others. */
+export type InspectedReplica = Asking<KvOperation, Uint8Array, InspectionCall>;
+
+/** Calls `peer` over its link with the replica at the other end of `via`. */
+export function inspectedVia(via: ReplicaConnection, peer: ReplicaId): InspectedReplica {
+  return new RelayedConnection(via, peer);
+}
+
+class RelayedConnection extends Caller<KvOperation, Uint8Array> {
+  readonly #via: ReplicaConnection;
+  readonly #peer: ReplicaId;
+  /** The peer answers one call at a time, so the timeout of a call begins when the one before has ended. */
+  #last: Promise<void> = Promise.resolve();
+
+  constructor(via: ReplicaConnection, peer: ReplicaId) {
+    super();
+    this.#via = via;
+    this.#peer = peer;
+  }
+
+  call(call: InspectionCall, words: unknown, timeoutMs: number, done: Done<unknown>): void {
+    const method = methodOf(call, words);
+    const budgetMs = timeoutMs + LINK_MS;
+    const question = { call, request: encoded(method.arguments, words) };
+    const request: InspectRequest = { peer: this.#peer, question, budgetMs };
+    const send = (next: () => void): void => {
+      const answered: Done<InspectReply> = (reply) => {
+        next();
+        const outcome = reply.ok ? decoded(method.result, Buffer.from(reply.value.result)) : reply;
+        done(typeof outcome === 'string' ? fail(new BaristaError('ERR_PROTOCOL', outcome)) : outcome);
+      };
+      this.#via.call('inspect', request, budgetMs + timeoutMs, answered);
+    };
+    this.#last = this.#last.then(() => new Promise<void>(send));
+  }
+}

@@ -4,10 +4,11 @@ import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { formatAddress } from '../src/base/address.js';
+import { put } from './load.js';
 import { freshPath } from './scratch.js';
 import { type Server, startServer } from './servers.js';
 
-/* The traffic of idle links and of an idle group with TLS, from the kernel's counters. Needs `ss`, and 7 minutes. */
+/* The traffic of idle links, of links with a trickle of writes and of an idle group with TLS, from the kernel's counters. Needs `ss`, and 7 minutes. */
 
 const CLI = fileURLToPath(new URL('../src/cli/main.js', import.meta.url));
 /** The IPv4 and TCP headers of a segment, with timestamps. */
@@ -28,10 +29,11 @@ const start = (id: string, speed: number, ...options: string[]): Promise<Server>
   return startServer({ id, dataDir: freshPath(id), antiEntropy: '1s', certificates, options, nodeFlags });
 };
 
-/** The bytes that the open connections to these servers have carried in both directions, with headers. */
+/** The bytes that the open connections between these servers have carried in both directions, with headers. */
 function bytesOf(servers: readonly Server[]): number {
-  const ports = servers.map(({ address }) => `sport = :${address.port}`).join(' or ');
-  const counters = `${execFileSync('ss', ['-tinH', 'state', 'established', `( ${ports} )`])}`;
+  const ports = servers.map(({ address }) => `dport = :${address.port}`).join(' or ');
+  const lines = `${execFileSync('ss', ['-tinpHO', 'state', 'established', `( ${ports} )`])}`.split('\n');
+  const counters = lines.filter((line) => !line.includes(`pid=${process.pid},`)).join();
   const sum = (pattern: RegExp): number => [...counters.matchAll(pattern)].reduce((all, [, n]) => all + Number(n), 0);
   return sum(/\bbytes_(?:sent|received):(\d+)/g) + HEADER_BYTES * sum(/\bsegs_(?:in|out):(\d+)/g);
 }
@@ -42,11 +44,13 @@ async function measure(
   speed: number,
   warmUpMs: number,
   spanMs: number,
+  beforeEnd = (): void => undefined,
 ): Promise<void> {
   await sleep(warmUpMs / speed);
   const before = bytesOf(servers);
   await sleep(spanMs / speed);
   console.log(`${name}: ${(((bytesOf(servers) - before) * MONTH_MS) / spanMs / 1e6).toFixed(1)} MB a month`);
+  beforeEnd();
   await Promise.all(servers.map((server) => server.end()));
 }
 
@@ -54,6 +58,16 @@ async function link(name: string, ...options: string[]): Promise<void> {
   const hub = await start('a', SPEED);
   const till = await start('b', SPEED, '--peer', `a=${formatAddress(hub.address)}`, ...options);
   await measure(name, [hub, till], SPEED, 75 * MINUTE_MS, 120 * MINUTE_MS);
+}
+
+/** The till writes its position once a minute. */
+async function trickle(name: string, ...options: string[]): Promise<void> {
+  const hub = await start('a', SPEED);
+  const till = await start('b', SPEED, '--peer', `a=${formatAddress(hub.address)}`, ...options);
+  const position = Buffer.from('{"lat":48.137154,"lon":11.576124,"speed":42}');
+  let count = 0;
+  const timer = setInterval(() => void put(till.connection, 'van', `position/${++count}`, position), MINUTE_MS / SPEED);
+  await measure(name, [hub, till], SPEED, 30 * MINUTE_MS, 60 * MINUTE_MS, () => clearInterval(timer));
 }
 
 async function group(): Promise<void> {
@@ -69,5 +83,11 @@ barista('certs', 'init', certificates, '--cluster', 'bench', '--replicas', 'a,b,
 const nat = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
 await once(nat, 'listening');
 const unreachable = `127.0.0.1:${(nat.address() as AddressInfo).port}`;
-await Promise.all([link('link'), link('link to a replica behind NAT', '--advertise', unreachable), group()]);
+await Promise.all([
+  link('link'),
+  link('link to a replica behind NAT', '--advertise', unreachable),
+  group(),
+  trickle('link with a put a minute'),
+  trickle('the same behind NAT', '--advertise', unreachable),
+]);
 nat.close();

@@ -304,7 +304,8 @@ export async function startReplica(
           postgresBackups: () => postgres?.backups ?? null,
           databases,
         });
-  certificates?.onChange(() => keeper?.retry());
+  // The change may be noticed in the middle of a step of the core.
+  certificates?.onChange(() => timers.soon(() => keeper?.retry()));
   const watch = certificates === null ? null : new CertificateWatch(certificates, log);
   const access = (): Access => {
     const isOpen = web?.isOpen === true || (certificates === null && listener?.isLocal === false);

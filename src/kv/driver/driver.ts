@@ -260,7 +260,12 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   readonly read: Calls['read'] = (request, done) => this.#answers.read(request, done);
   readonly readMany: Calls['readMany'] = (request, done) => this.#answers.readMany(request, done);
   readonly scan: Calls['scan'] = (request, done) => this.#answers.scan(request, done);
-  readonly holds: Calls['holds'] = (request, done) => this.#answers.holds(request, done);
+  readonly holds: Calls['holds'] = (request, done) =>
+    this.#outage.despite(
+      // The first attempt has done the waiting.
+      (told, isRepeated) => this.#answers.holds(isRepeated ? { ...request, budgetMs: 0 } : request, told),
+      done,
+    );
   readonly writeState: Calls['writeState'] = (request, done) => this.#answers.writeState(request, done);
   readonly watch: Calls['watch'] = (request, done) => this.#answers.watches.watch(request, done);
   readonly history: Calls['history'] = (request, done) => this.#answers.history(request, done);
@@ -269,7 +274,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   readonly arriving = (): void => this.bundles.arriving();
   readonly store: Calls['store'] = (request, done) => this.#answers.store(request, done);
   readonly log: Calls['log'] = (request, done) => this.#answers.log(request, done);
-  readonly digest: Calls['digest'] = (request, done) => this.#answers.digests.digest(request, done);
+  readonly digest: Calls['digest'] = (request, done) =>
+    this.#outage.despite((told) => this.#answers.digests.digest(request, told), done);
   readonly stabilize: Calls['stabilize'] = (request, done) => this.#stabilizer.stabilize(request, done);
   readonly exportBatch: Calls['exportBatch'] = (request, done) => this.bundles.exportBatch(request, done);
   readonly beginImport: Calls['beginImport'] = (offer, done) => this.bundles.beginImport(offer, done);

@@ -181,11 +181,11 @@ export class Outage {
    * Runs a call that need not write. If it fails with the flush of other changes, it runs once more after the rollback,
    * when writes are refused and no change is left to flush.
    */
-  despite<T>(call: (done: Done<T>) => void, done: Done<T>): void {
+  despite<T>(call: (done: Done<T>, isRepeated?: true) => void, done: Done<T>): void {
     call((outcome) => {
       if (outcome.ok || outcome.error.code !== 'ERR_STORAGE') done(outcome);
-      else if (this.#waiting === null) call(done);
-      else this.#waiting.push(() => call(done));
+      else if (this.#waiting === null) call(done, true);
+      else this.#waiting.push(() => call(done, true));
     });
   }
 

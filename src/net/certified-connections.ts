@@ -6,6 +6,7 @@ import type { CredentialFiles } from './tls/credential-files.js';
 import type { Credentials } from './tls/credentials.js';
 import { EXPIRY_WARNING_MS, replicaIn } from './tls/peer-certificates.js';
 import { holderOf } from './tls/subject.js';
+import { renewalOf } from './tls/trust.js';
 
 /** The interval at which the certificates of open connections are checked, in milliseconds. */
 const CHECK_MS = 1_000;
@@ -62,6 +63,7 @@ export class CertifiedConnections {
 }
 
 function faultOf(peer: Peer, credentials: Credentials, now: number): string | null {
+  if (renewalOf(peer.shown, credentials, now) !== null) return null;
   const isChanged = peer.credentials !== credentials;
   if (isChanged || peer.expires === undefined) {
     // A resumed session lacks the peer's intermediate CAs. They are usually the same as ours.

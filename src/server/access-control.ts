@@ -10,7 +10,9 @@ import type { Trust } from '../kv/core/restricted/trust.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { SecureDialer } from '../net/secure-dialer.js';
 import { systemTimers } from '../net/system.js';
+import { type Chain, isSameKey } from '../net/tls/chain.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
+import { chainOf } from './access/certificate-record.js';
 import { DenialLog } from './access/denial-log.js';
 import { type GuardedGroup, guardedGroup } from './access/group-guard.js';
 import { guarded } from './access/guard.js';
@@ -50,6 +52,8 @@ export class AccessControl {
   readonly #denials: DenialLog;
   /** The replicas that were revoked when they were last looked up. */
   readonly #revoked = new Set<string>();
+  /** The certificates that the CA has published for this replica's ID, oldest first. */
+  #published: readonly Chain[] = [];
 
   constructor(certificates: CredentialFiles, parts: Omit<PermissionStoreParts, 'authorities'>) {
     this.#certificates = certificates;
@@ -57,17 +61,43 @@ export class AccessControl {
     this.#permissions = new ObservedPermissions({ ...parts, authorities: () => certificates.current().signers });
     this.dialer = new SecureDialer(certificates, undefined, (id) => (this.#isCutOff(id) ? revoked(id) : null));
     this.#permissions.listeners.push(() => this.dialer.closeRefused());
+    this.#permissions.listeners.push(() => this.#offerRenewals());
     certificates.onChange(() => this.#permissions.refreshSoon());
+    this.#offerRenewals();
+  }
+
+  #offerRenewals(): void {
+    try {
+      this.#published = this.#permissions.ownCertificates().flatMap((record) => {
+        const chain = chainOf(record);
+        return chain === null ? [] : [chain];
+      });
+    } catch {
+      // The storage has failed. The replica keeps the certificate that it has adopted.
+    }
+    this.#certificates.offer(this.#published);
+  }
+
+  /** True if the data has signed records, and none is from a CA that the replica trusts. */
+  isOfAnotherAuthority(): boolean {
+    return this.#permissions.isOfAnotherAuthority();
   }
 
   close(): void {
     this.#denials.close();
   }
 
-  /** The notices about permissions, for the status. */
+  /** The notices about permissions and renewals, for the status. */
   notices(): readonly string[] {
-    const notice = this.#permissions.notice();
-    return notice === null ? [] : [notice];
+    return [this.#permissions.notice(), this.#replacedKeyNotice()].filter((notice) => notice !== null);
+  }
+
+  #replacedKeyNotice(): string | null {
+    const { own } = this.#certificates.current();
+    const [latest] = this.#published.at(-1) ?? [];
+    if (own === null || latest === undefined || isSameKey(latest, own)) return null;
+    if (Date.parse(latest.validFrom) <= Date.parse(own.validFrom)) return null;
+    return `the CA has certified another key for replica ${printable(this.#permissions.self)}, so renewals do not apply to this machine. Start it with the newest invitation or certificate for that ID`;
   }
 
   /** Returns the trust policy for a newly opened core. The storage may have rolled back to its durable state. */

@@ -45,7 +45,7 @@ function nameOf({ kind, name }: Member): string {
   return fileNameOf(kind, name);
 }
 
-function endOf(days: number): number {
+export function endOf(days: number): number {
   return Date.now() + days * DAY_MS;
 }
 
@@ -61,9 +61,9 @@ export interface Authority extends Issued {
 }
 
 export function authorityIn(folder: string): Authority {
-  const trusted = renewalsFirst(read(join(folder, `${AUTHORITY}.crt`)).certificates, Date.now());
+  const trusted = renewalsFirst(readAuthorityFile(join(folder, `${AUTHORITY}.crt`)).certificates, Date.now());
   const keyPath = join(folder, `${AUTHORITY}.key`);
-  const key: KeyObject | undefined = read(keyPath).keys[0];
+  const key: KeyObject | undefined = readAuthorityFile(keyPath).keys[0];
   const certificate = key && trusted.find((one) => one.checkPrivateKey(key));
   if (certificate !== undefined && key !== undefined) {
     const ends = Date.parse(certificate.validTo);
@@ -77,7 +77,8 @@ export function authorityIn(folder: string): Authority {
   throw new BaristaError('ERR_OPTION', `${keyPath} does not match ${AUTHORITY}.crt in the same directory`, { advice });
 }
 
-function read(path: string): ReturnType<typeof readPem> {
+/** Reads a file of a CA's directory. Throws ERR_OPTION if it is unreadable. */
+export function readAuthorityFile(path: string): ReturnType<typeof readPem> {
   try {
     return readPem(readLimited(path, FILE_BYTES_MAX), path);
   } catch (thrown) {

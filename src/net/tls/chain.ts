@@ -1,5 +1,12 @@
 import type { X509Certificate } from 'node:crypto';
 
+/** A certificate, followed by its intermediate CAs. */
+export type Chain = readonly [X509Certificate, ...X509Certificate[]];
+
+export function isSameKey(a: X509Certificate, b: X509Certificate): boolean {
+  return a.publicKey.equals(b.publicKey);
+}
+
 export function isValidAt({ validFrom, validTo }: X509Certificate, now: number): boolean {
   return Date.parse(validFrom) <= now && now <= Date.parse(validTo);
 }
@@ -54,6 +61,6 @@ export function chainOfPeer(presented: X509Certificate): readonly X509Certificat
   return chain;
 }
 
-function hasIssued(issuer: X509Certificate, one: X509Certificate): boolean {
+export function hasIssued(issuer: X509Certificate, one: X509Certificate): boolean {
   return issuer.ca && one.checkIssued(issuer) && one.verify(issuer.publicKey);
 }

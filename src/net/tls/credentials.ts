@@ -1,15 +1,16 @@
-import type { KeyObject, X509Certificate } from 'node:crypto';
+import { createPrivateKey, type KeyObject, type X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createSecureContext, type SecureContext } from 'node:tls';
+import { isDeepStrictEqual } from 'node:util';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
-import { firstExpiry, isRoot, issuersOf, isValidAt, renewalsFirst } from './chain.js';
+import { type Chain, firstExpiry, isRoot, isSameKey, issuersOf, isValidAt, renewalsFirst } from './chain.js';
 import { AUTHORITY, isFolder } from './folder.js';
 import { readLimited } from './limited-file.js';
 import type { TlsOptions } from './options.js';
 import { type PemFile, readPem } from './pem.js';
-import { distinguished, holderOf } from './subject.js';
+import { distinguished, holderOf, subjectOf } from './subject.js';
 
 /** A loaded set of certificates. */
 export interface Credentials {
@@ -27,10 +28,16 @@ export interface Credentials {
   readonly ends: number;
 }
 
+/** A certificate with its intermediate CAs, and its private key. */
+interface Presented {
+  readonly chain: readonly X509Certificate[];
+  readonly key: KeyObject;
+}
+
 /** The maximum file size. A system's CA bundle is about a fifth of it. */
 export const FILE_BYTES_MAX = 1024 * 1024;
 
-const isPem = (text: string): boolean => text.includes('-----BEGIN');
+export const isPem = (text: string): boolean => text.includes('-----BEGIN');
 
 /** The paths of the files that the options refer to, for change detection. */
 export function filesOf(options: TlsOptions): readonly string[] {
@@ -45,11 +52,38 @@ export function loadCredentials(options: TlsOptions): Credentials {
   checkTexts(options);
   const { cert } = options;
   const presented = cert === undefined ? null : loadCertificateAndKey({ ...options, cert });
+  if (cert !== undefined && options.ca === undefined && presented?.file.invitation !== undefined) {
+    return credentialsOf(presented, presented.file, nameOf(cert, 'cert'));
+  }
   const ca = authorityFileOf(options);
   if (ca === undefined)
     throw wrong('no CA certificate was specified, and there is no ca.crt next to the certificate', 'ca');
+  return credentialsOf(presented, read(ca, 'ca'), nameOf(ca, 'ca'));
+}
+
+/**
+ * Returns the credentials with the longest-lasting of `chains` in place of their own certificate. A chain qualifies if
+ * it certifies the same key and subject, is from a trusted CA, and does not expire earlier.
+ */
+export function withRenewal(credentials: Credentials, chains: readonly Chain[], now: number): Credentials {
+  const { own, authorities, authorityFile, pem } = credentials;
+  if (own === null || pem.key === undefined) return credentials;
+  let best: { readonly chain: Chain | null; readonly ends: number } = { chain: null, ends: credentials.ends };
+  for (const chain of chains) {
+    const [renewed] = chain;
+    if (!isSameKey(renewed, own) || !isDeepStrictEqual(subjectOf(renewed), subjectOf(own))) continue;
+    const issuers = issuersOf(chain, authorities, now);
+    const ends = issuers === null ? null : firstExpiry([renewed, ...issuers]);
+    if (ends !== null && ends > best.ends) best = { chain, ends };
+  }
+  if (best.chain === null) return credentials;
+  const trusted = { certificates: authorities, keys: [], holds: '' };
+  return credentialsOf({ chain: best.chain, key: createPrivateKey(pem.key) }, trusted, authorityFile);
+}
+
+function credentialsOf(presented: Presented | null, trusted: PemFile, authorityFile: string): Credentials {
   const now = Date.now();
-  const authorities = renewalsFirst(authoritiesIn(read(ca, 'ca'), nameOf(ca, 'ca')), now);
+  const authorities = renewalsFirst(authoritiesIn(trusted, authorityFile), now);
   const pem = {
     ca: authorities.map(String),
     ...(presented === null ? {} : { cert: presented.chain.map(String).join(''), key: pemOf(presented.key) }),
@@ -60,7 +94,7 @@ export function loadCredentials(options: TlsOptions): Credentials {
     own: presented?.chain[0] ?? null,
     authorities,
     signers: [...new Set([...authorities, ...(issuers ?? [])])],
-    authorityFile: nameOf(ca, 'ca'),
+    authorityFile,
     pem,
     context: createSecureContext({ ...pem, minVersion: 'TLSv1.3' }),
     ends: firstExpiry(issuers === null ? [...chain, ...authorities.slice(0, 1)] : [...chain.slice(0, 1), ...issuers]),
@@ -88,11 +122,10 @@ export function authorityFileOf({ cert, ca }: TlsOptions): string | undefined {
   return existsSync(sibling) ? sibling : undefined;
 }
 
-/** Loads a certificate with its chain and private key. Throws ERR_OPTION if they are invalid. */
-export function loadCertificateAndKey(options: TlsOptions & { readonly cert: string }): {
-  readonly chain: readonly X509Certificate[];
-  readonly key: KeyObject;
-} {
+/** Loads a certificate with its chain and private key, and the rest of its file. Throws ERR_OPTION if they are invalid. */
+export function loadCertificateAndKey(
+  options: TlsOptions & { readonly cert: string },
+): Presented & { readonly file: PemFile } {
   checkTexts(options);
   const { cert } = options;
   if (!isPem(cert) && isFolder(cert)) {
@@ -115,7 +148,8 @@ export function loadCertificateAndKey(options: TlsOptions & { readonly cert: str
   // An expired certificate may precede its renewal, which has the same key.
   for (const own of [...file.certificates.filter((one) => isValidAt(one, now)), ...file.certificates]) {
     const fitting = keyFile.keys.find((one) => own.checkPrivateKey(one));
-    if (fitting !== undefined) return { chain: chainFrom(own, renewalsFirst(file.certificates, now)), key: fitting };
+    if (fitting !== undefined)
+      return { chain: chainFrom(own, renewalsFirst(file.certificates, now)), key: fitting, file };
   }
   const [first] = file.certificates as [X509Certificate];
   throw wrong(`the key in ${keyWhere} does not match the certificate of ${holderOf(first)} in ${where}`, 'key');
@@ -132,7 +166,9 @@ export function chainFrom(own: X509Certificate, among: readonly X509Certificate[
   }
 }
 
-function authoritiesIn({ certificates, holds }: PemFile, where: string): readonly X509Certificate[] {
+function authoritiesIn(file: PemFile, where: string): readonly X509Certificate[] {
+  const { holds, invitation } = file;
+  const certificates = file.certificates.filter(({ ca }) => ca || invitation === undefined);
   if (certificates.length === 0) throw wrong(`${where} contains ${holds}; expected a CA certificate`, 'ca');
   const other = certificates.find(({ ca }) => !ca);
   if (other === undefined) return certificates;
@@ -168,6 +204,6 @@ function read(option: string, name: keyof typeof ADVICE): PemFile {
   return readPem(bytes, option);
 }
 
-function pemOf(key: KeyObject): string {
+export function pemOf(key: KeyObject): string {
   return key.export({ type: 'pkcs8', format: 'pem' }).toString();
 }

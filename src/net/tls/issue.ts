@@ -23,7 +23,7 @@ export interface Holder {
 }
 
 /** How far a certificate is backdated, for machines whose clock is behind. */
-const BEGINS_EARLIER_MS = 24 * 3_600_000;
+export const BEGINS_EARLIER_MS = 24 * 3_600_000;
 
 /** The SHA-256 signature algorithm for each key type. */
 const ALGORITHMS: Readonly<Record<string, Buffer>> = {
@@ -38,11 +38,22 @@ const CLIENT = identifier('1.3.6.1.5.5.7.3.2');
  * Creates a key (ECDSA, P-256) and a certificate (RFC 5280) valid until `until`. It is signed by `authority`, or
  * self-signed if that is null.
  */
-export function issue(cluster: string, holder: Holder, until: number, authority: Issued | null): Issued {
+export function issue(cluster: string, holder: Holder, until: number, authority: Issued | null, from?: number): Issued {
   const { privateKey: key, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const signer = authority ?? { certificate: null, key };
+  return { certificate: certify(cluster, holder, publicKey, { from, until }, signer), key };
+}
+
+/** Creates a certificate for an existing key. It ends no later than that of `signer`, which is null if it is self-signed. */
+export function certify(
+  cluster: string,
+  holder: Holder,
+  publicKey: KeyObject,
+  { from = Date.now() - BEGINS_EARLIER_MS, until }: { readonly from?: number | undefined; readonly until: number },
+  signer: { readonly certificate: X509Certificate | null; readonly key: KeyObject },
+): X509Certificate {
   const isAuthority = holder.kind === 'authority';
   const own = name({ O: cluster, ...(isAuthority ? {} : { OU: holder.kind }), CN: holder.name });
-  const signer = authority ?? { certificate: null, key };
   const issuer = signer.certificate === null ? own : subjectOf(signer.certificate);
   const algorithm = ALGORITHMS[signer.key.asymmetricKeyType ?? ''];
   if (algorithm === undefined) {
@@ -56,13 +67,13 @@ export function issue(cluster: string, holder: Holder, until: number, authority:
     integer(0x40 | ((serial[0] as number) & 0x3f), ...serial.subarray(1)),
     algorithm,
     issuer,
-    sequence(time(Date.now() - BEGINS_EARLIER_MS), time(ends)),
+    sequence(time(from), time(ends)),
     own,
     publicKey.export({ type: 'spki', format: 'der' }),
     element(0xa3, sequence(...extensions(holder.kind, idOf(publicKey), idOf(createPublicKey(signer.key))))),
   );
   const signature = sign('sha256', content, signer.key);
-  return { certificate: new X509Certificate(sequence(content, algorithm, bits(signature))), key };
+  return new X509Certificate(sequence(content, algorithm, bits(signature)));
 }
 
 function name(parts: Readonly<Partial<Record<keyof typeof NAME_PARTS, string>>>): Buffer {

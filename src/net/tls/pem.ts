@@ -6,9 +6,14 @@ import { systemCodeOf } from '../../base/file-error.js';
 export interface PemFile {
   readonly certificates: readonly X509Certificate[];
   readonly keys: readonly KeyObject[];
+  /** The content of the block that makes the file an invitation; absent if it is none. */
+  readonly invitation?: Buffer;
   /** Describes the content, for messages. */
   readonly holds: string;
 }
+
+/** The label of the block with an invitation's settings. The file's other blocks are its credentials. */
+export const INVITATION_LABEL = 'BARISTA INVITATION';
 
 /** A block may contain single hyphens: the headers of a traditional encrypted key have them. */
 const BLOCK = /-----BEGIN ([^-\r\n]+)-----([^-]*(?:-[^-]+){0,16})-----END \1-----/g;
@@ -23,11 +28,13 @@ export function readPem(bytes: Buffer, file: string): PemFile {
   const certificates: X509Certificate[] = [];
   const keys: KeyObject[] = [];
   const others: string[] = [];
+  let invitation: Buffer | undefined;
   for (const [, label = '', content = ''] of textOf(bytes).matchAll(BLOCK)) {
     try {
       if (/^(?:X509 |TRUSTED )?CERTIFICATE$/.test(label)) certificates.push(new X509Certificate(block(label, content)));
       else if (label === 'ENCRYPTED PRIVATE KEY' || content.includes('ENCRYPTED')) throw encrypted(file);
       else if (label.endsWith('PRIVATE KEY')) keys.push(createPrivateKey(block(label, content)));
+      else if (label === INVITATION_LABEL) invitation ??= Buffer.from(content, 'base64');
       else if (label !== 'EC PARAMETERS') others.push(`a ${label.toLowerCase()}`);
     } catch (thrown) {
       if (thrown instanceof BaristaError) throw thrown;
@@ -35,7 +42,7 @@ export function readPem(bytes: Buffer, file: string): PemFile {
       throw new BaristaError('ERR_OPTION', message, { cause: thrown, advice: 'Copy the complete file again.' });
     }
   }
-  return { certificates, keys, holds: described(bytes, certificates, keys, others) };
+  return { certificates, keys, ...(invitation && { invitation }), holds: described(bytes, certificates, keys, others) };
 }
 
 function readDer(bytes: Buffer, file: string): PemFile {

@@ -3,7 +3,7 @@ import type { TLSSocket } from 'node:tls';
 import { BaristaError } from '../../base/errors.js';
 import { baseIdOf, type ReplicaId } from '../../base/ids.js';
 import type { Principal } from '../../base/principal.js';
-import { chainOfPeer, isRoot, issuersOf, isValidAt } from './chain.js';
+import { chainOfPeer, isRoot, isSameKey, issuersOf, isValidAt } from './chain.js';
 import type { Credentials } from './credentials.js';
 import { timeText } from './signer.js';
 import { distinguished, holderOf, subjectOf } from './subject.js';
@@ -11,6 +11,16 @@ import { distinguished, holderOf, subjectOf } from './subject.js';
 const INTERMEDIATE_HINT =
   " If an intermediate CA issued the certificate, append that CA's certificate to the same file.";
 const NOBODY: Principal = { kind: 'nobody' };
+
+/**
+ * Returns the server's own certificate if a client has presented an expired one for the same key; otherwise null. A
+ * renewal reaches only the replica, so local commands, such as its backup, still present the file that it started
+ * with. The handshake proves that they have its private key, with which they could present the renewal too.
+ */
+export function renewalOf(presented: X509Certificate, { own, ends }: Credentials, now: number): X509Certificate | null {
+  const isExpired = now > Date.parse(presented.validTo);
+  return isExpired && own !== null && now <= ends && isSameKey(presented, own) ? own : null;
+}
 
 /** Authenticates the client of a connection by its certificate `presented`, if any. Throws ERR_TLS if that is rejected. */
 export function principalOf(
@@ -20,6 +30,8 @@ export function principalOf(
   now: number,
 ): Principal {
   if (presented === undefined) return NOBODY;
+  const renewal = renewalOf(presented, credentials, now);
+  if (renewal !== null) return namedBy(renewal);
   const principal = namedBy(presented);
   checkCertificate(presented, errorOf(socket), credentials, now);
   return principal;

@@ -33,7 +33,7 @@ import {
 import { signRecord, verifyRecord } from './signature.js';
 
 /** The record in effect for a subject, with the signed values of all its records. */
-type Listed = StoredRecord & { readonly values: readonly Uint8Array[] };
+export type Listed = StoredRecord & { readonly values: readonly Uint8Array[] };
 
 /** A record that a replica has accepted. */
 interface Written {
@@ -218,6 +218,22 @@ async function readRecords(
   const { signers } = loadCredentials(files);
   const records: StoredRecord[] = [];
   const values = new Map<string, Uint8Array[]>();
+  for await (const { key, value } of reservedEntries(replica, timeoutMs)) {
+    const stored = storedRecord(key, value, null, signers);
+    if (stored === null) continue;
+    records.push(stored);
+    const subject = subjectKey(stored.record.kind, stored.record.name);
+    values.set(subject, [...(values.get(subject) ?? []), value]);
+  }
+  const current = [...currentRecords(records)];
+  return new Map(current.map(([subject, stored]) => [subject, { ...stored, values: values.get(subject) ?? [] }]));
+}
+
+/** Yields every signed record of a replica, unverified and in key order. */
+export async function* reservedEntries(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+): AsyncGenerator<{ readonly key: string; readonly value: Uint8Array }> {
   const range = { from: RESERVED, before: endOfPrefix(RESERVED) };
   const position = { range, reverse: false, entriesMax: PAGE_ENTRIES, hold: false, snapshot: null, needs: null };
   for (let after: string | null = null; ; ) {
@@ -225,17 +241,9 @@ async function readRecords(
     const page: ScanReply<Uint8Array> = await promised((done) => replica.scan(request, timeoutMs, done));
     if (page.kind === 'missing')
       throw new BaristaError('ERR_DEP', 'the replica is missing writes that an earlier read returned');
-    for (const { key, value } of page.entries) {
-      const stored = storedRecord(key, value, null, signers);
-      if (stored === null) continue;
-      records.push(stored);
-      const subject = subjectKey(stored.record.kind, stored.record.name);
-      values.set(subject, [...(values.get(subject) ?? []), value]);
-    }
+    yield* page.entries;
     after = page.upTo;
-    if (after !== null) continue;
-    const current = [...currentRecords(records)];
-    return new Map(current.map(([subject, stored]) => [subject, { ...stored, values: values.get(subject) ?? [] }]));
+    if (after === null) return;
   }
 }
 
@@ -265,10 +273,19 @@ async function submit(
     const message = `the permissions take ${value.length} bytes; the limit is ${RECORD_BYTES_MAX}`;
     throw new BaristaError('ERR_OPTION', message, { advice: 'Use fewer prefixes, or shorten the note.' });
   }
+  return writeSigned(replica, timeoutMs, keyOf(record, value), value);
+}
+
+export async function writeSigned(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  key: string,
+  value: Uint8Array,
+): Promise<AcceptStamp> {
   const request = {
     client: randomUUID() as ClientId,
     clientTime: 1,
-    key: keyOf(record, value),
+    key,
     operation: { kind: 'put', value } as const,
     after: 0,
     needs: null,
@@ -278,6 +295,6 @@ async function submit(
   return reply.stamp;
 }
 
-function clusterOf({ certificate }: Issued): string {
+export function clusterOf({ certificate }: Issued): string {
   return subjectOf(certificate).cluster ?? 'default';
 }

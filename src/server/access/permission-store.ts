@@ -1,5 +1,5 @@
 import { createHash, timingSafeEqual, type X509Certificate } from 'node:crypto';
-import { baseIdOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { baseIdOf, compareKeys, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import type { Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
@@ -9,6 +9,7 @@ import type { ReplicaStorage } from '../../kv/core/ports/storage.js';
 import type { ReplicaRestrictions, SignedRecords, Trust } from '../../kv/core/restricted/trust.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { auditAuthorities, auditRecords, REISSUE_ADVICE } from './audit.js';
+import { type CertificateRecord, type StoredCertificate, storedCertificate } from './certificate-record.js';
 import { currentRecords, needsReissue, type StoredRecord, storedRecord, subjectKey } from './current-records.js';
 import { covers, isWider } from './prefixes.js';
 import {
@@ -33,10 +34,14 @@ export interface PermissionStoreParts {
   readonly self: () => ReplicaId;
   /** The certificates of the CAs that may sign records. */
   readonly authorities: () => readonly X509Certificate[];
+  /** Signed records, by key, that apply until the store has them: those of the replica's invitation. */
+  readonly invited?: ReadonlyMap<string, Uint8Array> | undefined;
   readonly storage: Pick<ReplicaStorage<KvOperation>, 'walk'>;
   readonly clock: Clock;
   readonly log: Log;
 }
+
+type Stored = StoredRecord | StoredCertificate;
 
 /** The permissions of users and replicas, derived from the signed records in a replica's store. */
 export class PermissionStore implements Trust<KvOperation> {
@@ -44,7 +49,7 @@ export class PermissionStore implements Trust<KvOperation> {
   /** The record in effect for each subject; null before the first read. */
   #current: ReadonlyMap<string, StoredRecord> | null = null;
   /** The record under each reserved key; null if the value is invalid. */
-  #known = new Map<string, StoredRecord | null>();
+  #known = new Map<string, Stored | null>();
   #authorities: readonly X509Certificate[];
   #isStale = true;
   #isRefreshDue = false;
@@ -98,6 +103,22 @@ export class PermissionStore implements Trust<KvOperation> {
     const count = all.filter(needsReissue).length;
     if (count === 0) return null;
     return `permission records that no trusted CA signed: ${count}. Their users are denied access, and their restrictions still apply. ${REISSUE_ADVICE}`;
+  }
+
+  /** The certificates that a trusted CA has published for this replica, oldest first. */
+  ownCertificates(): readonly CertificateRecord[] {
+    this.#records();
+    return [...this.#known.values()].flatMap((stored) =>
+      stored?.isTrusted === true && 'published' in stored && stored.published.name === this.self
+        ? [stored.published]
+        : [],
+    );
+  }
+
+  /** True if the store has signed records, and no trusted CA has signed any of them. */
+  isOfAnotherAuthority(): boolean {
+    this.#records();
+    return this.#signed.length === 0 && [...this.#known.values()].some((stored) => stored !== null);
   }
 
   changing(key: string): void {
@@ -208,7 +229,7 @@ export class PermissionStore implements Trust<KvOperation> {
       this.#authorities = authorities;
       this.#known.clear();
     }
-    const known = new Map<string, StoredRecord | null>();
+    const known = new Map<string, Stored | null>();
     storage.walk(RESERVED, false, (key, { base, history }) => {
       if (!isReserved(key)) return false;
       const there = this.#known.get(key);
@@ -220,7 +241,7 @@ export class PermissionStore implements Trust<KvOperation> {
         known.set(key, there === undefined ? this.#stored(key, write.operation, authorities) : there);
       return true;
     });
-    const current = currentRecords(known.values());
+    const current = currentRecords(this.#permissionsAmong(known, authorities));
     auditRecords(log, this.#current, current);
     this.#known = known;
     this.#signed = [...known].flatMap(([key, stored]) => (stored?.isTrusted === true ? [key] : []));
@@ -230,9 +251,26 @@ export class PermissionStore implements Trust<KvOperation> {
     return current;
   }
 
-  #stored(key: string, operation: KvOperation, authorities = this.#parts.authorities()): StoredRecord | null {
+  /** The permission records of the store and of the invitation, in key order. */
+  #permissionsAmong(
+    known: ReadonlyMap<string, Stored | null>,
+    authorities: readonly X509Certificate[],
+  ): readonly StoredRecord[] {
+    const { invited = [], cluster } = this.#parts;
+    const all = [...known];
+    for (const [key, value] of invited) {
+      const stored = known.has(key) ? null : storedRecord(key, value, cluster, authorities);
+      if (stored?.isTrusted === true) all.push([key, stored]);
+    }
+    if (all.length > known.size) all.sort(([a], [b]) => compareKeys(a, b));
+    return all.flatMap(([, stored]) => (stored !== null && 'record' in stored ? [stored] : []));
+  }
+
+  #stored(key: string, operation: KvOperation, authorities = this.#parts.authorities()): Stored | null {
     const value = recordIn(operation);
-    return value === null ? null : storedRecord(key, value, this.#parts.cluster, authorities);
+    if (value === null) return null;
+    const { cluster } = this.#parts;
+    return storedCertificate(key, value, cluster, authorities) ?? storedRecord(key, value, cluster, authorities);
   }
 }
 

@@ -60,7 +60,10 @@ export function isReserved(key: string): boolean {
 }
 
 /** Returns the key of a record, which includes the hash of its signed value. */
-export function keyOf({ kind, name, version }: AccessRecord, signed: Uint8Array): string {
+export function keyOf(
+  { kind, name, version }: { readonly kind: string; readonly name: string; readonly version: number },
+  signed: Uint8Array,
+): string {
   return `${RESERVED}${kind}/${name}/${String(version).padStart(VERSION_DIGITS, '0')}-${hashOf(signed)}`;
 }
 
@@ -127,7 +130,7 @@ export function readRecord(text: string): AccessRecord | null {
   return isValid && setAt !== undefined ? { ...record, removals, setAt } : null;
 }
 
-function isWhole(value: unknown): value is number {
+export function isWhole(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 

@@ -154,7 +154,7 @@ function wrap(path) {
 /** Replaces the lazily imported modules that an in-memory replica of the master never loads with one that throws. */
 function leaveOut({ onResolve, onLoad }) {
   const omitted =
-    /^src\/(?:kv\/storage\/node|disk\/node|gateways|hub|group\/(?:postgres(?!\/failover)|sqlite)|server\/(?:metrics|web))\//;
+    /^src\/(?:kv\/storage\/node|disk\/node|gateways|hub|group\/(?:postgres(?!\/failover)|sqlite)|server\/(?:discovery|metrics|web))\//;
   onResolve({ filter: /^\./ }, ({ path, resolveDir, kind }) => {
     const source = relative(root, join(resolveDir, path)).replaceAll(sep, '/');
     return kind === 'dynamic-import' && omitted.test(source) ? { path: source, namespace: 'omitted' } : undefined;

@@ -45,6 +45,8 @@ export interface LinkKeeperParts {
   readonly store: LinkStore;
   /** False if links are only remembered, and peers are not examined. */
   readonly probes: boolean;
+  /** True if discovery adds links, so that an operator can also unlink a peer before it is found. */
+  readonly discovers?: boolean | undefined;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -130,12 +132,26 @@ export class LinkKeeper {
     });
   }
 
+  /** The IDs of the linked replicas. */
+  get peers(): readonly ReplicaId[] {
+    return [...new Set(Array.from(this.#kept, ({ id }) => id))].filter((id) => id !== null);
+  }
+
+  isUnlinked(peer: ReplicaId): boolean {
+    return this.#cut.has(peer);
+  }
+
+  /** Links a peer at an address where it has just proved its identity, and has agreed to the link. */
+  linkDiscovered(request: LinkRequest, done: Done<void>): void {
+    this.#take(request, 'peer', done);
+  }
+
   /** Removes a link at an operator's request. */
   unlink(request: UnlinkRequest, done: Done<void>): void {
     const { driver } = this.#parts;
     const { peer } = request;
     const kept = [...this.#kept].filter(({ id }) => id === peer);
-    if (kept.length > 0 || driver.linkTo(peer) !== undefined) this.#cut.add(peer);
+    if (kept.length > 0 || driver.linkTo(peer) !== undefined || this.#parts.discovers === true) this.#cut.add(peer);
     for (const one of kept) this.#forget(one);
     driver.unlink(request, (outcome) => done(outcome.ok ? this.#save() : outcome));
   }

@@ -1,0 +1,87 @@
+import { BlockList } from 'node:net';
+import type { NetworkInterfaceInfoIPv4 } from 'node:os';
+import multicastDns from 'multicast-dns';
+import type { Address } from '../../base/address.js';
+import { messageOf } from '../../base/errors.js';
+import type { ReplicaId } from '../../base/ids.js';
+import type { Cancel, Timers } from '../../base/time.js';
+import { type Announcement, announcementsIn, recordsOf, SERVICE } from './announcements.js';
+
+/** The delay before the second announcement. It doubles each time, up to the maximum. */
+const ANNOUNCE_MS = 1_000;
+const ANNOUNCE_MS_MAX = 60_000;
+/** RFC 6762 allows one multicast of a record in a second. */
+const ANSWER_MS_MIN = 1_000;
+
+export interface BeaconParts {
+  readonly own: () => Announcement;
+  readonly onHeard: (id: ReplicaId, address: Address) => void;
+  readonly timers: Timers;
+}
+
+/** Announces a replica by multicast DNS at one address of one interface, and reports the others of its cluster there. */
+export class Beacon {
+  /** Why the socket does not work; null if it does, as far as is known. */
+  failure: string | null = null;
+  readonly #host: string;
+  readonly #parts: BeaconParts;
+  readonly #socket: multicastDns.MulticastDNS;
+  #cancelRound: Cancel | null = null;
+  /** Set for a second after each announcement. */
+  #cancelPause: Cancel | null = null;
+  #isAsked = false;
+
+  constructor({ address, cidr }: NetworkInterfaceInfoIPv4, parts: BeaconParts) {
+    this.#host = address;
+    this.#parts = parts;
+    // Every socket on the port receives the packets of all interfaces, and unicast ones from anywhere.
+    const subnet = new BlockList();
+    subnet.addSubnet(address, Number(cidr?.split('/')[1] ?? 32));
+    this.#socket = multicastDns({ interface: address, bind: '0.0.0.0' });
+    this.#socket.on('error', (error) => this.#note(error));
+    this.#socket.on('warning', (error) => {
+      // The other warnings are about malformed packets.
+      if ('syscall' in error) this.#note(error);
+    });
+    this.#socket.on('ready', () => this.#round(ANNOUNCE_MS));
+    this.#socket.on('query', ({ questions = [] }, from) => {
+      if (!subnet.check(from.address)) return;
+      const names = recordsOf(parts.own(), address).map(({ name }) => name);
+      if (questions.some(({ name }) => names.includes(name.toLowerCase()))) this.#announce();
+    });
+    this.#socket.on('response', ({ answers = [], additionals = [] }, from) => {
+      if (!subnet.check(from.address)) return;
+      for (const { cluster, id, port } of announcementsIn([...answers, ...additionals])) {
+        // The sender's address, not the A record, so that an announcement cannot direct a replica to another machine.
+        if (cluster === parts.own().cluster) parts.onHeard(id, { host: from.address, port });
+      }
+    });
+  }
+
+  close(): void {
+    this.#cancelRound?.();
+    this.#cancelPause?.();
+    this.#socket.destroy();
+  }
+
+  /** Asks for the others only at first. After that their own periodic announcements suffice. */
+  #round(delayMs: number): void {
+    this.#announce();
+    if (delayMs < ANNOUNCE_MS_MAX) this.#socket.query([{ name: SERVICE, type: 'PTR' }], (error) => this.#note(error));
+    this.#cancelRound = this.#parts.timers.after(delayMs, () => this.#round(Math.min(2 * delayMs, ANNOUNCE_MS_MAX)));
+  }
+
+  #announce(): void {
+    this.#isAsked = this.#cancelPause !== null;
+    if (this.#isAsked) return;
+    this.#socket.respond(recordsOf(this.#parts.own(), this.#host), (error) => this.#note(error));
+    this.#cancelPause = this.#parts.timers.after(ANSWER_MS_MIN, () => {
+      this.#cancelPause = null;
+      if (this.#isAsked) this.#announce();
+    });
+  }
+
+  #note(error: Error | null | undefined): void {
+    if (error != null) this.failure = `${this.#host}: ${messageOf(error)}`;
+  }
+}

@@ -46,7 +46,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   'Resolve conflicts:': ['conflicts', 'history', 'dismiss'],
   'Use a Raft group (strongly consistent):': ['group', 'group-keys', 'tree', 'sql', 'postgres'],
   'Back up and transfer data:': ['backup', 'restore', 'dump', 'load', 'export', 'import'],
-  'Maintain a cluster:': ['link', 'unlink', 'retire', 'verify', 'compact', 'log', 'repair', 'repair-clock'],
+  'Maintain a cluster:': ['invite', 'link', 'unlink', 'retire', 'verify', 'compact', 'log', 'repair', 'repair-clock'],
   'Connect many clusters:': ['hub'],
   'Control access:': ['certs', 'user', 'limit'],
   'Test and simulate:': ['master', 'test', 'playground', 'sim', 'check'],

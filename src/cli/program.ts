@@ -88,8 +88,11 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
   addPlaygroundCommand(program, actions.playground);
   addServerCommand(program, actions.server);
   addClusterCommand(program, actions.cluster);
-  addCertsCommand(program, actions.certs);
   let status = 0;
+  const runClient = async (request: ClientRequest): Promise<void> => {
+    status = await actions.client(request);
+  };
+  addCertsCommand(program, actions.certs, runClient);
   addRepairCommand(program, async (request) => {
     status = await actions.repair(request);
   });
@@ -102,9 +105,7 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
   addCheckCommand(program, async (request) => {
     status = await actions.check(request);
   });
-  addClientCommands(program, async (request) => {
-    status = await actions.client(request);
-  });
+  addClientCommands(program, runClient);
   addMetadrCommand(program, async (words) => {
     status = await actions.metadr(words);
   });
@@ -123,7 +124,10 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
   );
   addOldOptions(program);
   arrangeHelp(program);
-  addSettings(program, process.env, await fileReader(words), (text) => screen.out(text));
+  // `certs init` and `certs add` connect to nothing, and may run before a configuration file exists.
+  const isOffline = words[0] === 'certs' && !words.includes('renew');
+  const [env, readFile] = isOffline ? [{}, () => []] : [process.env, await fileReader(words)];
+  addSettings(program, env, readFile, (text) => screen.out(text));
   if (words[0] === 'help' && Object.hasOwn(HELP_TOPICS, words[1] ?? '')) {
     const { topicHelp } = await import('./lab/script-help.js');
     screen.out(topicHelp(words[1] as HelpTopic, master));

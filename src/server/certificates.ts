@@ -76,6 +76,6 @@ export class CertificateWatch {
       days === 0
         ? `a certificate of this replica expired on ${when} UTC: peers and clients reject it`
         : `a certificate of this replica expires on ${when} UTC, after which peers and clients reject it`;
-    this.#log.warn({}, `${message}. Replace the file: it is reloaded without a restart`);
+    this.#log.warn({}, `${message}. Renew it with barista certs renew, or replace the file. Neither needs a restart`);
   }
 }

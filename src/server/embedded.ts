@@ -24,6 +24,7 @@ import type { TieBreak } from '../kv/core/model/write.js';
 import type { ClockKind } from '../kv/core/time/clock.js';
 import { Procedures } from '../kv/machine/procedures.js';
 import { TLS_OPTIONS, type TlsOptions } from '../net/tls/options.js';
+import type { Invitation } from './invitation/file.js';
 import { ReplicaSource } from './query-source.js';
 import { type ReplicaOptions, type RunningReplica, startReplica } from './replica.js';
 import type { DeviceServer, HttpServer, ServeDevicesOptions, WebOptions } from './web/api.js';
@@ -103,6 +104,11 @@ export interface OpenOptions {
    */
   readonly tls?: TlsOptions;
   /**
+   * True to find and link the cluster's replicas on the local network, by DNS-SD. Requires `tls`, and `listen` on an
+   * address that they can reach. Default: false.
+   */
+  readonly discover?: boolean;
+  /**
    * The group that the replica joins, in addition to its key-value store. Requires `listen`. Initialize the group once,
    * with `client.initGroup()` or `barista group init`. Default: none.
    */
@@ -134,8 +140,20 @@ export interface OpenOptions {
   readonly log?: Log;
 }
 
-const OPEN_OPTIONS: OptionNames<OpenOptions> = {
+/**
+ * The options of `openReplica` for an invited replica. The invitation supplies `id`, `peers`, the certificates and the
+ * cluster's settings, and `listen` defaults to a free port on all IPv4 addresses.
+ */
+export interface JoinOptions extends Partial<Omit<OpenOptions, 'tls'>> {
+  /** The file that `barista invite` created, as a path or as its text. It is needed at every start. */
+  readonly join: string;
+  /** Replaces the invitation's CA certificates. */
+  readonly tls?: Pick<TlsOptions, 'ca'>;
+}
+
+const OPEN_OPTIONS: OptionNames<OpenOptions & JoinOptions> = {
   id: true,
+  join: true,
   dataDir: true,
   listen: true,
   peers: true,
@@ -152,6 +170,7 @@ const OPEN_OPTIONS: OptionNames<OpenOptions> = {
   attachmentGraceMs: true,
   newIncarnation: true,
   tls: true,
+  discover: true,
   group: true,
   order: true,
   sql: true,
@@ -204,11 +223,41 @@ export interface EmbeddedReplica extends LocalSessions, Bundles, AsyncDisposable
  * Opens a replica in this process. Rejects with ERR_LOCKED if another process uses its directory, ERR_COPIED if that is
  * a copy, ERR_CORRUPT if it is corrupt, ERR_PORT_IN_USE, or ERR_OPTION for an invalid option.
  */
-export function openReplica(options: OpenOptions): Promise<EmbeddedReplica> {
-  return embed(options, async (checked) => {
-    const replica = await startReplica(checked);
-    return { replica, queries: new Queries(new ReplicaSource(replica.driver.feeds)) };
-  });
+export function openReplica(options: OpenOptions | JoinOptions): Promise<EmbeddedReplica>;
+/** The last signature is the one that `Parameters<typeof openReplica>` yields. */
+export function openReplica(options: OpenOptions): Promise<EmbeddedReplica>;
+export async function openReplica(options: OpenOptions | JoinOptions): Promise<EmbeddedReplica> {
+  // A JavaScript program can pass anything, which `embed` reports.
+  if ((options as JoinOptions | null)?.join === undefined || Array.isArray(options))
+    return embed(options as OpenOptions, start);
+  const { invitation, completed } = await joined(options as JoinOptions);
+  const peers = invitation.peers.map(({ id, ...address }) => ({ id: id as ReplicaId, address }));
+  return embed(completed, (checked) =>
+    start({ ...checked, invited: invitation.records, ...(options.peers === undefined && { peers }) }),
+  );
+}
+
+async function start(checked: ReplicaOptions): Promise<Started> {
+  const replica = await startReplica(checked);
+  return { replica, queries: new Queries(new ReplicaSource(replica.driver.feeds)) };
+}
+
+/** Reads the invitation, and completes the options with it. */
+async function joined(
+  options: JoinOptions,
+): Promise<{ readonly invitation: Invitation; readonly completed: OpenOptions }> {
+  const { join, tls = {}, listen = '0.0.0.0:0' } = options;
+  if (typeof join !== 'string') {
+    throw new BaristaError('ERR_OPTION', `join must be a path or the text of an invitation, not ${kindName(join)}`);
+  }
+  checkOptions(tls, { ca: true }, 'with join, the option tls');
+  const { checkAgreement, readInvitation } = await import('./invitation/file.js');
+  const invitation = readInvitation(join);
+  checkAgreement(invitation, options, (name) => name);
+  return {
+    invitation,
+    completed: { ...options, ...invitation.settings, listen, tls: { ...tls, cert: invitation.cert } },
+  };
 }
 
 /** A running replica, with its indexes and live queries. */
@@ -222,7 +271,7 @@ export async function embed(
   options: OpenOptions,
   start: (checked: ReplicaOptions) => Promise<Started>,
 ): Promise<EmbeddedReplica> {
-  checkOptions(options, OPEN_OPTIONS, 'openReplica');
+  checkOptions<OpenOptions>(options, OPEN_OPTIONS, 'openReplica');
   checkTypes(options);
   if (options.tls !== undefined) checkOptions(options.tls, TLS_OPTIONS, 'the option tls');
   if ('dataDir' in options && options.dataDir === undefined) {
@@ -263,6 +312,7 @@ export async function embed(
     advertised,
     hasMaster: false,
     tls: options.tls ?? null,
+    discover: options.discover === true,
     group: options.group,
     order: options.order === undefined ? undefined : oneOf('order', options.order, ORDER_NAMES),
     sql: options.sql === true,
@@ -345,13 +395,16 @@ class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
 
 /** Throws for options of the wrong type, which JavaScript callers can pass. */
 function checkTypes(options: OpenOptions): void {
-  const { id, dataDir, peers = [], procedures = [], log, sql = false } = options;
+  const { id, dataDir, peers = [], procedures = [], log, sql = false, discover = false } = options;
   if (id === undefined)
     throw new BaristaError('ERR_INVALID_ID', 'the replica needs an id: openReplica({ id: "till" })');
   if (typeof (dataDir ?? '') !== 'string') {
     throw new BaristaError('ERR_OPTION', `dataDir must be a string, not ${kindName(dataDir)}`);
   }
   if (typeof sql !== 'boolean') throw new BaristaError('ERR_OPTION', `sql must be a boolean, not ${kindName(sql)}`);
+  if (typeof discover !== 'boolean') {
+    throw new BaristaError('ERR_OPTION', `discover must be a boolean, not ${kindName(discover)}`);
+  }
   if (options.hub === undefined && (options.hubToken ?? options.hubCa) !== undefined) {
     throw new BaristaError('ERR_OPTION', 'hubToken and hubCa require hub');
   }

@@ -1,5 +1,6 @@
 import { type Address, formatAddress } from '../base/address.js';
 import type { BaristaSqlPorts } from '../gateways/barista-sql/start.js';
+import { isPem } from '../net/tls/credentials.js';
 import { optionsOfReplica } from '../net/tls/folder.js';
 import type { ServerOptions } from './options.js';
 
@@ -34,7 +35,8 @@ export function greeting(
   const host = ['0.0.0.0', '::'].includes(listening.host) ? '127.0.0.1' : listening.host;
   const at = formatAddress({ host, port: listening.port });
   // The replica's own certificate has full access to it.
-  const how = tls === null ? '' : ` --tls-cert ${optionsOfReplica(tls, id).cert}`;
+  const { cert = '' } = tls === null ? {} : optionsOfReplica(tls, id);
+  const how = tls === null ? '' : ` --tls-cert ${isPem(cert) ? 'FILE' : cert}`;
   return [
     `Replica ${id} is listening on ${formatAddress(listening)}${isOpen ? ', and anyone who can connect may read and write' : ''}.`,
     ...(tls === null ? [] : ['It requires TLS, and authenticates callers.']),

@@ -53,6 +53,10 @@ export interface ServerOptions extends DataOptions {
   readonly procedureFiles: readonly string[];
   /** The server's certificates; null: no encryption and no authentication. */
   readonly tls: TlsOptions | null;
+  /** The signed records of the invitation that the server is started with, by key; absent: it has none. */
+  readonly invited?: ReadonlyMap<string, Uint8Array> | undefined;
+  /** True to find and link the cluster's replicas on the local network. */
+  readonly discover?: boolean | undefined;
   /** True to exit when the process that holds the other end of standard input exits. */
   readonly lifeline: boolean;
   /** True to announce the address as JSON in a terminal too. */

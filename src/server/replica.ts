@@ -41,6 +41,7 @@ import { AttachmentService } from './attachments/service.js';
 import { LastBackup } from './backup/last-backup.js';
 import { CertificateWatch, ownCertificates } from './certificates.js';
 import type { DataOptions } from './data.js';
+import type { Discovery } from './discovery/discovery.js';
 import { type Environment, SYSTEM } from './environment.js';
 import { FileGroupDisk } from './group-disk.js';
 import { announcingInspections, servedInspections } from './inspection/inspections.js';
@@ -90,6 +91,10 @@ export interface ReplicaOptions extends DataOptions {
    * The certificates for listening and for connecting to peers; absent or null: no encryption and no authentication.
    */
   readonly tls?: TlsOptions | null;
+  /** The signed records of the invitation that the replica is started with, by key; absent: it has none. */
+  readonly invited?: ReadonlyMap<string, Uint8Array> | undefined;
+  /** True to find and link the cluster's replicas on the local network. Requires `tls` and `listen`. */
+  readonly discover?: boolean | undefined;
   /** The name of the group that the replica joins, in addition to its key-value store; absent: none. */
   readonly group?: string | undefined;
   /** The leader election protocol that the group must have; absent: any, and `raft` for a new group. */
@@ -176,15 +181,22 @@ export async function startReplica(
   }
   const { log, metrics, cluster, tieBreak, clock, retryWindowMs, history, maxDriftMs, antiEntropyMs } = options;
   const { clock: wallClock, steady, timers, random } = environment;
+  const discovering = options.discover === true ? await import('./discovery/start.js') : null;
+  discovering?.checkDiscovery(options);
   const certified = options.hasMaster ? null : cluster;
   const certificates = options.tls == null ? null : ownCertificates(options.tls, options.id, certified, log);
   const data = await environment.openData(options, log, metrics);
   const { storage } = data;
   const files = environment.openFiles(options);
-  const contents = await ContentStore.open(files, log).catch(async (thrown: unknown) => {
+  const abandon = async (thrown: unknown): Promise<never> => {
     await new Promise<void>((resolve) => data.close(resolve));
     throw thrown;
-  });
+  };
+  const { invited } = options;
+  const parts = { cluster, self: () => data.id(), invited, storage, clock: wallClock, log };
+  const control = certificates === null ? null : new AccessControl(certificates, parts);
+  if (invited !== undefined && control?.isOfAnotherAuthority() === true) await abandon(otherAuthorityError(options));
+  const contents = await ContentStore.open(files, log).catch(abandon);
   const kept = history === 'whole' ? { history } : {};
   const terms = { protocol: PROTOCOL_VERSION, cluster, tieBreak, clock, retryWindowMs, ...kept };
   const origin = (): Origin => originOf(data.id(), data.incarnation());
@@ -205,8 +217,6 @@ export async function startReplica(
     }
     done(succeed(undefined));
   };
-  const parts = { cluster, self: () => data.id(), storage, clock: wallClock, log };
-  const control = certificates === null ? null : new AccessControl(certificates, parts);
   // Every connection to another replica uses this dialer, so none reaches a revoked one.
   const secure = control?.dialer;
   const config = { life, terms, machine, storage, maxDriftMs, steady, earliestMs: EARLIEST_CLOCK_MS };
@@ -269,6 +279,7 @@ export async function startReplica(
   let responder: InspectionResponder | null = null;
   const contactOf = (peer: ReplicaId) => driver.linkTo(peer)?.contact;
   const relay = new InspectionRelay({ contactOf, timers, firstNumber: Math.floor(wallClock.now()) });
+  let discovery: Discovery | null = null;
   // A script may initialize a group from the replicas that its master runs.
   const groupName = options.group ?? (options.hasMaster ? cluster : undefined);
   const databases = options.sql === true ? await openDatabases(options.dataDir, log) : undefined;
@@ -330,6 +341,7 @@ export async function startReplica(
         ...(disk?.notice == null ? [] : [disk.notice]),
         ...noticesOfCertificates(rest),
         ...(control?.notices() ?? []),
+        ...(discovery?.notices ?? []),
         ...(uplink?.notices ?? []),
         ...(group?.notices ?? []),
         ...notices,
@@ -381,6 +393,7 @@ export async function startReplica(
     stalls?.close();
     relay.close();
     responder?.close();
+    discovery?.close();
     keeper?.close();
     driver.close();
     const released = attachments.close();
@@ -478,10 +491,23 @@ export async function startReplica(
           store: data.links,
           // A peer configured without an id must be probed for it.
           probes: antiEntropyMs !== null || peers.some(({ id }) => id === null),
+          discovers: options.discover,
           clock: { now: steady },
           timers,
           log,
         });
+        discovery =
+          discovering?.startDiscovery(listening.address, {
+            driver,
+            keeper,
+            cluster,
+            origin,
+            reach: (address, expects) => environment.connect({ address, secure, expects, isBudgeted: true }),
+            isRevoked: (replica) => control?.isRevoked(replica) === true,
+            clock: { now: steady },
+            timers,
+            log,
+          }) ?? null;
       }
     }
     if (options.web !== undefined) await (await openWeb()).listen(options.web);
@@ -523,6 +549,14 @@ export async function startReplica(
     },
     close,
   };
+}
+
+/** Two clusters can have the same name and the same IDs, and a sync would merge their data for good. */
+function otherAuthorityError({ dataDir, id }: DataOptions): BaristaError {
+  const message = `${dataDir} belongs to a replica ${id} of a cluster with another CA than that of the invitation`;
+  const advice =
+    'Choose another directory. If the CA was rotated, start once with both CA certificates in --tls-ca (library: tls.ca).';
+  return new BaristaError('ERR_IDENTITY', message, { advice });
 }
 
 async function watchDisk(dataDir: string, onGone: (error: BaristaError) => void): Promise<DiskWatch> {

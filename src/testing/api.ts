@@ -16,7 +16,10 @@ export interface ClusterOptions {
 
 /** The options of `openReplica` that a test cluster supports. `dataDir`, `listen` and `advertise` have no effect. */
 export interface TestReplicaOptions
-  extends Omit<OpenOptions, 'peers' | 'web' | 'tls' | 'group' | 'order' | 'sql' | 'hub' | 'hubToken' | 'hubCa'> {
+  extends Omit<
+    OpenOptions,
+    'peers' | 'web' | 'tls' | 'discover' | 'group' | 'order' | 'sql' | 'hub' | 'hubToken' | 'hubCa'
+  > {
   /**
    * The replicas to link with, each by its ID or its address. Default: a new replica is linked with all others that have no `peers`, and a
    * reopened one keeps its links.

@@ -6,7 +6,7 @@ import { Queries } from '../client/query/queries.js';
 import type { StoredLinks } from '../kv/core/ports/connections.js';
 import { MemoryFiles } from '../server/attachments/files.js';
 import { type Data, dataInMemory } from '../server/data.js';
-import { type EmbeddedReplica, embed, type OpenOptions, type Started } from '../server/embedded.js';
+import { type EmbeddedReplica, embed, type Started } from '../server/embedded.js';
 import type { Environment } from '../server/environment.js';
 import { ReplicaSource } from '../server/query-source.js';
 import { type ReplicaOptions, type RunningReplica, startReplica } from '../server/replica.js';
@@ -19,7 +19,7 @@ import { type Listening, MemoryConnection } from './replica-connection.js';
 import { PROMPT_MS_MAX } from './time.js';
 
 /** The options of `openReplica` that need real sockets or processes. */
-const UNSUPPORTED = ['tls', 'group', 'order', 'sql', 'hub', 'hubToken', 'hubCa'] as const;
+const UNSUPPORTED = ['tls', 'join', 'discover', 'group', 'order', 'sql', 'hub', 'hubToken', 'hubCa'] as const;
 /** A shorter period would always leave a prompt event, and time would race. */
 const PERIOD_MS_MIN = 2 * PROMPT_MS_MAX;
 /** The port of the first replica. It exists only in the simulated network. */
@@ -92,7 +92,9 @@ export class ReplicaNode {
       throw new BaristaError('ERR_LOCKED', `${this.machine.name} is open already`, { advice });
     }
     const { peers: _peers, web, dataDir: _dataDir, ...rest } = options;
-    const unsupported = UNSUPPORTED.find((name) => ((rest as OpenOptions)[name] ?? false) !== false);
+    const unsupported = UNSUPPORTED.find(
+      (name) => ((rest as Readonly<Record<string, unknown>>)[name] ?? false) !== false,
+    );
     if (unsupported !== undefined) {
       const advice = 'Test it with `openReplica` of "barista", on real ports.';
       throw new BaristaError('ERR_OPTION', `a test cluster does not support the option ${unsupported}`, { advice });

@@ -1,7 +1,11 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
 import type { Member } from '../../net/tls/authority.js';
-import { count, id, oneOf } from '../option-values.js';
+import { addCommand, type Run, runAt } from '../kv/client-command.js';
+import { handledBy } from '../kv/client-request.js';
+import { id, oneOf } from '../option-values.js';
+import { rejectInapplicableOptions } from '../subcommand-options.js';
+import { authorityOption, requiredAuthority, waitMsOf, waitOption, waitTimeoutOption } from './permission-commands.js';
 
 export interface CertsRequest {
   readonly folder: string;
@@ -12,6 +16,19 @@ export interface CertsRequest {
 }
 
 const DAYS_MAX = 36_500;
+const ACTIONS = ['init', 'add', 'renew'] as const;
+/** The options of a command that connects to a replica. */
+const OF_RENEW = [
+  'at',
+  'timeout',
+  'tlsCert',
+  'tlsKey',
+  'tlsCa',
+  'tokenFile',
+  'authority',
+  'wait',
+  'replicationTimeout',
+];
 
 const HELP = `
 init creates the certificate authority (CA) of a cluster, and a certificate for
@@ -26,8 +43,17 @@ Each certificate NAME.crt has a private key NAME.key, readable only by you:
 Existing files are never overwritten. To replace a certificate, move it and its
 key away and add it again. Servers reload the files without a restart.
 
+renew signs a new certificate for each member of the cluster that is neither
+revoked nor retired, for the newest key that this CA has certified for its ID.
+The certificates replicate, and each replica adopts its own without a restart.
+A replica whose certificate has expired needs a new file from \`barista invite\`.
+renew does not cover users. It prints one line per replica:
+  renewed ID until TIME
+  skipped ID: revoked|retired|not a member
+
 Exit status:
   0  success
+  1  renew: the replica is unreachable, or a member needs a new file
   2  invalid option, or a file already exists
 
 Examples:
@@ -35,6 +61,7 @@ Examples:
       --users alice
   barista certs add certs replica till-3
   barista certs add certs user ben --days 30
+  barista certs renew --authority certs --at 127.0.0.1:7070
 `;
 
 interface Options {
@@ -44,44 +71,70 @@ interface Options {
   readonly days: number;
 }
 
-export function addCertsCommand(program: Command, run: (request: CertsRequest) => Promise<void>): void {
-  program
-    .command('certs')
-    .summary('create TLS certificates for replicas and users')
-    .description('Creates the certificates that authenticate the replicas and users of a cluster.')
+export function addCertsCommand(program: Command, run: (request: CertsRequest) => Promise<void>, runClient: Run): void {
+  const certs = addCommand(program, 'certs', 'first')
+    .summary('create and renew TLS certificates')
+    .description('Creates and renews the certificates that authenticate the replicas and users of a cluster.')
     .argument(
-      '<init|add>',
-      'init creates a certificate directory; add issues one more certificate',
-      oneOf(['init', 'add']),
+      '<init|add|renew>',
+      "init creates a certificate directory; add issues one more certificate; renew extends the members' certificates",
+      oneOf(ACTIONS),
     )
-    .argument('<DIR>', 'the certificate directory')
+    .argument('[DIR]', 'for init and add: the certificate directory')
     .argument('[KIND]', 'for add: replica or user', oneOf(['replica', 'user']))
     .argument('[NAME]', 'for add: the replica ID or user name', id)
     .addOption(new Option('--cluster <name>', 'for init: the cluster (default: "default")').argParser(id))
     .addOption(new Option('--replicas <ids>', 'for init: the replicas (default: "1,2,3")').argParser(names))
     .addOption(new Option('--users <names>', 'for init: the users (default: none)').argParser(names))
-    .addOption(
-      new Option('--days <n>', 'the validity period of the certificates').argParser(count(DAYS_MAX)).default(730),
-    )
-    .addHelpText('after', HELP)
-    .action(async (action: 'init' | 'add', folder: string, kind?: Member['kind'], name?: string, options?: Options) => {
-      const { cluster, replicas, users, days } = options as Options;
-      if (folder === '') throw new BaristaError('ERR_OPTION', 'the directory name is empty');
-      if (action === 'init') {
-        if (kind !== undefined) throw misplaced(`certs init takes its names as options: --${kind}s ${name ?? 'NAME'}`);
-        const members = [
-          ...(replicas ?? ['1', '2', '3']).map((one) => ({ kind: 'replica', name: one }) as const),
-          ...(users ?? []).map((one) => ({ kind: 'user', name: one }) as const),
-        ];
-        return run({ folder, cluster: cluster ?? 'default', members, days });
-      }
-      if (kind === undefined || name === undefined)
-        throw misplaced('certs add requires a name: add DIR replica|user NAME');
-      if (cluster !== undefined || replicas !== undefined || users !== undefined) {
-        throw misplaced('certs add uses the cluster of the directory, and takes only the option --days');
-      }
-      return run({ folder, cluster: null, members: [{ kind, name }], days });
-    });
+    .addOption(daysOption())
+    .addOption(authorityOption())
+    .addOption(waitOption())
+    .addOption(waitTimeoutOption())
+    .addHelpText('after', HELP);
+  certs.action(async (action: (typeof ACTIONS)[number], folder?: string, kind?: Member['kind'], name?: string) => {
+    const { cluster, replicas, users, days } = certs.opts<Options>();
+    rejectInapplicableOptions(certs, action, Object.fromEntries(OF_RENEW.map((option) => [option, ['renew']])));
+    if (action === 'renew') {
+      rejectInapplicableOptions(certs, action, { cluster: ['init'], replicas: ['init'], users: ['init'] });
+      if (folder !== undefined) throw misplaced(`certs renew takes its directory as an option: --authority ${folder}`);
+      return runAt(certs, 'first', runClient, (_words, options) =>
+        handledBy(async () => (await import('./renew-run.js')).handleRenew, {
+          kind: 'certs',
+          authority: requiredAuthority(options, 'certificates'),
+          days,
+          waitMs: waitMsOf(options),
+        }),
+      );
+    }
+    if (folder === undefined) throw misplaced(`certs ${action} requires a directory: ${action} DIR`);
+    if (folder === '') throw new BaristaError('ERR_OPTION', 'the directory name is empty');
+    if (action === 'init') {
+      if (kind !== undefined) throw misplaced(`certs init takes its names as options: --${kind}s ${name ?? 'NAME'}`);
+      const members = [
+        ...(replicas ?? ['1', '2', '3']).map((one) => ({ kind: 'replica', name: one }) as const),
+        ...(users ?? []).map((one) => ({ kind: 'user', name: one }) as const),
+      ];
+      return run({ folder, cluster: cluster ?? 'default', members, days });
+    }
+    if (kind === undefined || name === undefined)
+      throw misplaced('certs add requires a name: add DIR replica|user NAME');
+    if (cluster !== undefined || replicas !== undefined || users !== undefined) {
+      throw misplaced('certs add uses the cluster of the directory, and takes only the option --days');
+    }
+    return run({ folder, cluster: null, members: [{ kind, name }], days });
+  });
+}
+
+export function daysOption(): Option {
+  return new Option('--days <n>', 'the validity period of a certificate, such as 90 or 0.5')
+    .argParser(days)
+    .default(730);
+}
+
+function days(text: string): number {
+  const count = /^\d+(?:\.\d+)?$/.test(text) ? Number(text) : 0;
+  if (count > 0 && count <= DAYS_MAX) return count;
+  throw new InvalidArgumentError(`Expected a positive number of days, up to ${DAYS_MAX}.`);
 }
 
 function misplaced(message: string): BaristaError {

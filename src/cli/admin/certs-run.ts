@@ -19,20 +19,20 @@ function flushFolder(folder: string): void {
 
 /** Creates certificates. Returns the output, including the next steps. */
 export function makeCertificates({ folder, cluster, members, days }: CertsRequest): string {
-  const pathOf = ({ kind, name }: Member): string => word(join(folder, `${fileNameOf(kind, name)}.crt`));
+  const pathOf = ({ kind, name }: Member): string => shellWord(join(folder, `${fileNameOf(kind, name)}.crt`));
   for (const { kind, name } of members) if (kind === 'user') refuseReservedName(name);
   if (cluster !== null) initFolder(folder, cluster, members, days);
   const own = cluster ?? addToFolder(folder, members[0] as Member, days);
   flushFolder(folder);
   const [replica] = members.filter(({ kind }) => kind === 'replica');
   const [user] = members.filter(({ kind }) => kind === 'user');
-  const named = own === 'default' ? '' : ` --cluster ${word(own)}`;
+  const named = own === 'default' ? '' : ` --cluster ${shellWord(own)}`;
   const made = members.map((member) => `  ${pathOf(member)}`);
   return [
     cluster === null
       ? 'Created, with its private key beside it:'
       : `Created certificates for cluster ${own} in ${folder}, each with its private key beside it:`,
-    ...(cluster === null ? made : [`  ${word(join(folder, 'ca.crt'))}, the certificate authority`, ...made]),
+    ...(cluster === null ? made : [`  ${shellWord(join(folder, 'ca.crt'))}, the certificate authority`, ...made]),
     ...(cluster === null
       ? []
       : ['', 'Store ca.key offline: anyone who has it can issue certificates. Every replica and user needs ca.crt.']),
@@ -40,19 +40,19 @@ export function makeCertificates({ folder, cluster, members, days }: CertsReques
     'Next steps:',
     ...(replica === undefined
       ? []
-      : [`  ${barista()} server --id ${word(replica.name)}${named} --port 7070 --tls-cert ${pathOf(replica)}`]),
+      : [`  ${barista()} server --id ${shellWord(replica.name)}${named} --port 7070 --tls-cert ${pathOf(replica)}`]),
     ...(user === undefined
       ? []
       : [
-          `  ${barista()} user add ${word(user.name)} --read --write --authority ${word(folder)} --at 127.0.0.1:7070`,
+          `  ${barista()} user add ${shellWord(user.name)} --read --write --authority ${shellWord(folder)} --at 127.0.0.1:7070`,
           `  ${barista()} status --at 127.0.0.1:7070 --tls-cert ${pathOf(user)}`,
         ]),
-    ...(cluster === null || user !== undefined ? [] : [`  ${barista()} certs add ${word(folder)} user NAME`]),
+    ...(cluster === null || user !== undefined ? [] : [`  ${barista()} certs add ${shellWord(folder)} user NAME`]),
     '',
   ].join('\n');
 }
 
 /** Quotes a word for the shell if necessary. */
-function word(text: string): string {
+export function shellWord(text: string): string {
   return /^[\w./:=@%+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -1,8 +1,12 @@
+import type { Address } from '../../base/address.js';
 import { baseIdOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';
 import { printable } from '../../base/printable.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
+import { credentialsOf } from '../../server/access/manage-permissions.js';
+import type { ClientRequest } from '../kv/client-request.js';
+import { withAny } from '../kv/connections.js';
 
 /** The replicas that a replica's store knows as members, links or retired replicas. */
 export interface KnownReplicas {
@@ -18,6 +22,18 @@ export async function knownReplicas(replica: ReplicaConnection, timeoutMs: numbe
     ...links.map(({ peer }) => peer),
   ];
   return { own: replicaIdOf(origin), ids };
+}
+
+/** Returns the status of the first reachable replica, and its address. The CA itself may not read one, but a replica may. */
+export async function statusForAuthority(
+  request: ClientRequest,
+  task: { readonly authority: string },
+): Promise<Status & { readonly at: Address }> {
+  const found: (Status & { readonly at: Address })[] = [];
+  await withAny({ ...request, tls: credentialsOf(task, request.tls, 'replica') }, async (replica, at) => {
+    found.push({ at, ...(await promised<Status>((done) => replica.status(request.timeoutMs, done))) });
+  });
+  return found[0] as Status & { readonly at: Address };
 }
 
 export function isKnown({ ids }: KnownReplicas, id: string): boolean {

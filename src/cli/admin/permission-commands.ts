@@ -146,13 +146,13 @@ export function addPermissionCommands(program: Command, run: Run): void {
         kind: 'user',
         subcommand,
         name: name ?? null,
-        authority: needed(authority),
+        authority: requiredAuthority(options),
       });
     if (name === undefined) {
       const advice = `Put the user name before the options: barista user ${subcommand} ann`;
       throw new BaristaError('ERR_OPTION', `user ${subcommand} requires a user name`, { advice });
     }
-    const signed = { authority: needed(authority), note: textOf(options['note']), waitMs: waitMsOf(options) };
+    const signed = { authority: requiredAuthority(options), note: textOf(options['note']), waitMs: waitMsOf(options) };
     const change = { kind: 'user', name, ...signed } as const;
     if (subcommand === 'remove')
       return handledBy(async () => (await import('./permission-run.js')).handleUser, { ...change, subcommand });
@@ -180,9 +180,7 @@ export function addPermissionCommands(program: Command, run: Run): void {
     .description('Restricts the keys that a replica may write, in a cluster that uses TLS certificates.')
     .argument('<ID>', 'the replica', id)
     .addOption(authorityOption())
-    .addOption(
-      new RepeatedOption('--to <prefix>', 'allow writing keys with this prefix; may be repeated').argParser(collected),
-    )
+    .addOption(prefixesOption('allow writing keys with this prefix; may be repeated'))
     .option('--revoke', 'deny all writes and connections of the replica')
     .option('--lift', 'remove all limits')
     .addOption(
@@ -196,12 +194,12 @@ export function addPermissionCommands(program: Command, run: Run): void {
     .addOption(waitTimeoutOption())
     .addHelpText('after', LIMIT_HELP);
   onAction(limit, 'first', run, ([replica = ''], options) => {
-    const { to, revoke, lift, accept, authority, note } = options;
+    const { to, revoke, lift, accept, note } = options;
     if ([to, revoke, lift, accept].filter((one) => one !== undefined).length !== 1) {
       throw new BaristaError('ERR_OPTION', 'limit requires exactly one of --to PREFIX, --revoke, --lift and --accept');
     }
     if (accept === true) {
-      const task = { kind: 'limit', replica, authority: needed(textOf(authority)) } as const;
+      const task = { kind: 'limit', replica, authority: requiredAuthority(options) } as const;
       return handledBy(async () => (await import('./permission-run.js')).handleAccept, task);
     }
     const prefixes = (to as readonly string[] | undefined) ?? (lift === true ? [''] : []);
@@ -209,28 +207,32 @@ export function addPermissionCommands(program: Command, run: Run): void {
       kind: 'limit',
       replica,
       prefixes,
-      authority: needed(textOf(authority)),
+      authority: requiredAuthority(options),
       note: textOf(note),
       waitMs: waitMsOf(options),
     });
   });
 }
 
-function authorityOption(): Option {
+export function prefixesOption(help: string): Option {
+  return new RepeatedOption('--to <prefix>', help).argParser(collected);
+}
+
+export function authorityOption(): Option {
   return new Option('--authority <dir>', 'the directory created by `barista certs init`, with the CA key');
 }
 
-function waitOption(): Option {
+export function waitOption(): Option {
   return new Option('--wait', 'wait until all replicas have the change, or else name the others and exit with 1');
 }
 
-function waitTimeoutOption(): Option {
+export function waitTimeoutOption(): Option {
   return new Option('--replication-timeout <duration>', 'how long --wait waits')
     .argParser(duration)
     .default(60_000, '1m');
 }
 
-function waitMsOf({ wait, replicationTimeout }: Readonly<Record<string, unknown>>): number | null {
+export function waitMsOf({ wait, replicationTimeout }: Readonly<Record<string, unknown>>): number | null {
   return wait === true ? (replicationTimeout as number) : null;
 }
 
@@ -257,10 +259,11 @@ function subtree(text: string): string {
   return path;
 }
 
-function needed(authority: string | null): string {
-  if (authority !== null) return authority;
+/** Returns the option `--authority`, which a command needs to sign `what`. */
+export function requiredAuthority({ authority }: Readonly<Record<string, unknown>>, what = 'permissions'): string {
+  if (typeof authority === 'string') return authority;
   const advice = 'Specify the directory created by `barista certs init`: --authority DIR.';
-  throw new BaristaError('ERR_OPTION', 'the CA key is required to sign permissions', { advice });
+  throw new BaristaError('ERR_OPTION', `the CA key is required to sign ${what}`, { advice });
 }
 
 function textOf(option: unknown): string | null {

@@ -1,6 +1,7 @@
 import { type Command, Option } from 'commander';
 import { OPERATION_FORMS } from '../../../master/operation-syntax.js';
 import { addBundleCommands } from '../admin/bundle-commands.js';
+import { addInviteCommand } from '../admin/invite-command.js';
 import { addPermissionCommands } from '../admin/permission-commands.js';
 import { addConsoleCommand } from '../console/console-command.js';
 import { addGroupCommands } from '../group/group-commands.js';
@@ -72,6 +73,7 @@ export function addClientCommands(program: Command, run: Run): void {
   addOperatorCommands(program, run);
   addBundleCommands(program, run);
   addPermissionCommands(program, run);
+  addInviteCommand(program, run);
   addGroupCommands(program, run);
   addSqlCommand(program, run);
   addConsoleCommand(program, run);

@@ -22,16 +22,20 @@ export async function withReplica(
 /** Runs `work` at the first reachable replica. */
 export async function withAny(
   request: ClientRequest,
-  work: (replica: ReplicaConnection) => Promise<void>,
+  work: (replica: ReplicaConnection, address: Address) => Promise<void>,
 ): Promise<number> {
   const failover = new Failover<Address, number>();
   let step = failover.round(request.at, UNTIMED);
   while (step.kind === 'send') {
-    const outcome = await withReplica({ ...request, at: [step.to] }, work).then(succeed, (thrown) => {
-      // Work that a replica rejected may be partly done, so it is not retried elsewhere.
-      if (thrown instanceof BaristaError && isUnreachable(thrown.code)) return fail<number>(thrown);
-      throw thrown;
-    });
+    const { to } = step;
+    const outcome = await withReplica({ ...request, at: [to] }, (replica) => work(replica, to)).then(
+      succeed,
+      (thrown) => {
+        // Work that a replica rejected may be partly done, so it is not retried elsewhere.
+        if (thrown instanceof BaristaError && isUnreachable(thrown.code)) return fail<number>(thrown);
+        throw thrown;
+      },
+    );
     step = failover.after(outcome, UNTIMED);
   }
   if (step.kind === 'reply') return step.reply;

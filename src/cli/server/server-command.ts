@@ -34,7 +34,9 @@ import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '
 import { addWebOptions, webOf } from './web-options.js';
 
 interface Options extends TlsFlags, SiteFlags {
-  readonly id: string;
+  readonly id?: string;
+  readonly join?: string;
+  readonly discover?: true;
   readonly sql?: boolean;
   readonly host: string;
   readonly port: number;
@@ -80,6 +82,7 @@ interface Options extends TlsFlags, SiteFlags {
 const HELP = `
 Examples:
   barista server --id bar --port 7070 --data-dir ./bar
+  barista server --join till-7.invite --data-dir ./till-7 --discover
   barista server --id hall --port 7071 --data-dir ./hall \\
       --peer bar=127.0.0.1:7070
   barista server --id bar --port 7070 --data-dir ./bar --group shop \\
@@ -91,9 +94,19 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
       .command('server')
       .summary('run one replica')
       .description('Runs one replica until it receives a termination signal.')
-      .requiredOption('--id <id>', 'the replica ID, unique in the cluster', id)
-      .option('--host <host>', 'the address to listen on', host, '127.0.0.1')
+      .option('--id <id>', 'the replica ID, unique in the cluster; required without --join', id)
+      .option(
+        '--host <host>',
+        'the address to listen on; with --join or --discover, the default is 0.0.0.0',
+        host,
+        '127.0.0.1',
+      )
       .option('--port <port>', 'the port to listen on; 0 picks a free one', portOrAny, 0)
+      .option(
+        '--join <file>',
+        'take the ID, certificates, peers and cluster settings from this file of `barista invite`',
+      )
+      .option('--discover', 'find and link the replicas of the cluster on the local network; requires certificates')
       .option('--cluster <name>', 'the cluster name; replicas sync only within one cluster', id, 'default')
       .option(
         '--incarnation <number>',
@@ -223,7 +236,17 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
       .addOption(new Option('--update-notices <state>').argParser(oneOf(['on', 'off'])).hideHelp())
       .addOption(new Option('--clock-offset <ms>').argParser(change).hideHelp())
       .addHelpText('after', HELP)
-      .action(async (options: Options, command: Command) => {
+      .action(async (_given: unknown, command: Command) => {
+        const { join } = command.opts<Options>();
+        const invited =
+          join === undefined ? undefined : (await import('./join-option.js')).applyInvitation(command, join);
+        const options = command.opts<Options>();
+        if (options.id === undefined) {
+          const advice = 'Start it with --id ID, or with --join FILE from `barista invite`.';
+          throw new BaristaError('ERR_OPTION', 'server requires --id <id>', { advice });
+        }
+        const isPublic =
+          (join !== undefined || options.discover === true) && command.getOptionValueSource('host') === 'default';
         if (options.metricsPort === undefined && command.getOptionValueSource('metricsHost') !== 'default') {
           const advice = 'Add --metrics-port PORT, or remove --metrics-host.';
           throw new BaristaError('ERR_OPTION', '--metrics-host requires --metrics-port', { advice });
@@ -237,7 +260,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
         if (options.metadr !== undefined) checkMetadr(options.group !== undefined, tlsOf(options));
         await run({
           id: options.id,
-          host: options.host,
+          host: isPublic ? '0.0.0.0' : options.host,
           port: options.port,
           cluster: options.cluster,
           group: options.group,
@@ -268,6 +291,8 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           hub: await hubOf(options),
           procedureFiles: options.procedures,
           tls: tlsOf(options),
+          ...(invited && { invited }),
+          ...(options.discover && { discover: true }),
           metricsAt:
             options.metricsPort === undefined ? null : { host: options.metricsHost, port: options.metricsPort },
           logLevel: options.logLevel,

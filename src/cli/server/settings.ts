@@ -81,7 +81,7 @@ export function addSettings(
           );
       }
       for (const option of settings) {
-        const setting = namesOf(nameOf(option)).flatMap((wanted) => given.filter(({ name }) => name === wanted))[0];
+        const setting = sourcesOf(command, option).flatMap((wanted) => given.filter(({ name }) => name === wanted))[0];
         const source = command.getOptionValueSource(option.attributeName()) ?? 'default';
         if (setting !== undefined && source === 'default') set(command, option, setting, 'config');
       }
@@ -97,16 +97,12 @@ export function addSettings(
     );
     if (RUNNING.includes(command.name())) {
       command.option('--print-config', 'print each setting and its source, then exit');
-      // A replica needs an id, but a user who asks for the list of settings may not have one yet.
-      command.on('option:print-config', () => {
-        for (const option of settings) option.mandatory = false;
-      });
     }
   }
 
   program.hook('preSubcommand', (_program, command) => {
     for (const option of settingsOf(command)) {
-      const name = namesOf(nameOf(option))
+      const name = sourcesOf(command, option)
         .map(variableOf)
         .find((variable) => (env[variable] ?? '') !== '');
       const text = env[name ?? ''] ?? '';
@@ -122,6 +118,11 @@ export function addSettings(
         .map((option) => `${describe(option, origins.get(option))}\n`)
         .join(''),
     );
+    const { join, discover } = command.opts();
+    if (join !== undefined)
+      print('# The invitation replaces the defaults of the ID, peers, certificates and cluster settings.\n');
+    if (join !== undefined || discover !== undefined)
+      print('# With join or discover, the default of host is 0.0.0.0.\n');
     throw new CommanderError(0, 'barista.printConfig', '');
   });
 }
@@ -144,6 +145,12 @@ function nameOf({ long }: Option): string {
 function namesOf(name: string): readonly string[] {
   const old = OLD_OPTION_NAMES.get(name);
   return old === undefined ? [name] : [name, old];
+}
+
+/** Like `namesOf`. A client that shares the settings of an invited replica presents that replica's certificate. */
+function sourcesOf(command: Command, option: Option): readonly string[] {
+  const name = nameOf(option);
+  return name === 'tls-cert' && !RUNNING.includes(command.name()) ? [name, 'join'] : namesOf(name);
 }
 
 /** Returns the environment variable of an option, such as `BARISTA_DATA_DIR`. */

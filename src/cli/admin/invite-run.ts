@@ -1,0 +1,182 @@
+import type { X509Certificate } from 'node:crypto';
+import { accessSync, constants, lstatSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { formatAddress } from '../../base/address.js';
+import { BaristaError, messageOf } from '../../base/errors.js';
+import { newFileError, systemCodeOf } from '../../base/file-error.js';
+import { baseIdOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { printable } from '../../base/printable.js';
+import { syncDirectory } from '../../disk/node/directory.js';
+import type { Status } from '../../kv/core/messages/admin.js';
+import { isLoopback } from '../../net/compression.js';
+import { type Authority, authorityIn, endOf } from '../../net/tls/authority.js';
+import { loadCredentials } from '../../net/tls/credentials.js';
+import { BEGINS_EARLIER_MS, issue } from '../../net/tls/issue.js';
+import type { ClientTlsOptions } from '../../net/tls/options.js';
+import { timeText } from '../../net/tls/signer.js';
+import type { ReplicaConnection } from '../../rpc/client.js';
+import { issuedCertificates, ofNewestKey, publish, saveIssued } from '../../server/access/issued-certificates.js';
+import {
+  clusterOf,
+  credentialsOf,
+  type Listed,
+  limitReplica,
+  listRecords,
+} from '../../server/access/manage-permissions.js';
+import { describeGrants, isEmpty, keyOf, partsOfValue, readRecord } from '../../server/access/record.js';
+import { barista } from '../../server/greeting.js';
+import { type Invitation, invitationText } from '../../server/invitation/file.js';
+import type { ClientRequest } from '../kv/client-request.js';
+import { withReplica } from '../kv/connections.js';
+import type { Peer } from '../option-values.js';
+import { printMessage } from '../print-message.js';
+import { shellWord } from './certs-run.js';
+import { statusForAuthority } from './known-replicas.js';
+
+export interface InviteTask {
+  readonly kind: 'invite';
+  readonly replica: string;
+  readonly out: string;
+  /** The directory with the CA key. */
+  readonly authority: string;
+  /** The prefixes under which the replica may write; null leaves its permissions unchanged. */
+  readonly prefixes: readonly string[] | null;
+  /** Empty: the replicas that the command connects to. */
+  readonly peers: readonly Peer[];
+  readonly days: number;
+}
+
+export async function handleInvite(request: ClientRequest, task: InviteTask): Promise<number> {
+  checkOutput(task.out);
+  const authority = authorityIn(task.authority);
+  const statuses = await Promise.all(request.at.map((at) => statusForAuthority({ ...request, at: [at] }, task)));
+  const { terms } = statuses[0] as Status;
+  const { protocol: _, history = 'pruned', ...shared } = terms;
+  const invited = { settings: { id: task.replica, ...shared, history }, peers: peersOf(request, statuses, task) };
+  const tls = credentialsOf(task, request.tls) as ClientTlsOptions;
+  return withReplica({ ...request, at: request.at.slice(0, 1), tls }, (replica) =>
+    invite(replica, { ...request, tls }, task, authority, invited),
+  );
+}
+
+async function invite(
+  replica: ReplicaConnection,
+  { timeoutMs, tls }: ClientRequest & { readonly tls: ClientTlsOptions },
+  task: InviteTask,
+  authority: Authority,
+  invited: Omit<Invitation, 'records'>,
+): Promise<void> {
+  const { replica: id, out } = task;
+  const earlier = (await issuedCertificates(task.authority, authority, replica, timeoutMs)).get(id) ?? [];
+  // The restriction comes first, so that the file is never valid without it.
+  const records = await restrict(replica, timeoutMs, task, tls);
+  const holder = { kind: 'replica', name: id } as const;
+  const { certificate, key } = issue(
+    clusterOf(authority),
+    holder,
+    endOf(task.days),
+    authority,
+    beginningAfter(earlier),
+  );
+  const trusted = [
+    authority.certificate,
+    ...authority.trusted.filter(({ ca }) => ca),
+    ...loadCredentials(tls).authorities,
+  ];
+  const authorities = [...new Map(trusted.map((one) => [one.fingerprint256, one])).values()];
+  writeSecret(out, invitationText({ ...invited, records }, { certificate, key, authorities }));
+  try {
+    saveIssued(task.authority, authority, id, certificate);
+  } catch (thrown) {
+    // The CA could not renew a certificate that it has no record of.
+    rmSync(out, { force: true });
+    throw thrown;
+  }
+  await publish(replica, timeoutMs, authority, id, certificate).catch((thrown) => {
+    printMessage(`only ${task.authority} has the new certificate, so renew it from there: ${messageOf(thrown)}`);
+  });
+  if (earlier.length > 0) {
+    printMessage(
+      `replica ${id} already had a certificate. That stays valid until it expires, but is no longer renewed`,
+    );
+  }
+  printMessage(`created ${out} for replica ${id}, valid until ${timeText(Date.parse(certificate.validTo))}`);
+  printMessage(`keep it secret, and on that machine run: ${barista()} server --join ${shellWord(out)} --data-dir DIR`);
+}
+
+/** Applies the task's restriction. Returns the records that the replica needs before its first sync. */
+async function restrict(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  { replica: id, prefixes, authority }: InviteTask,
+  tls: ClientTlsOptions,
+): Promise<Invitation['records']> {
+  const list = async (): Promise<readonly Listed[]> =>
+    (await listRecords(replica, timeoutMs, null, tls)).filter(({ record }) => record.kind === 'replica');
+  const before = (await list()).find(({ record }) => record.name === id)?.record;
+  if (before !== undefined && isEmpty(before.grants)) {
+    const advice = `Invite another ID. To admit every certificate of this one again: barista limit ${shellWord(id)} --lift.`;
+    throw new BaristaError('ERR_DENIED', `replica ${printable(id)} is revoked`, { advice });
+  }
+  if (prefixes !== null) {
+    await limitReplica(replica, timeoutMs, { replica: id, prefixes, authority, note: null }, tls, null, printMessage);
+  } else if (before !== undefined) printMessage(`replica ${id} keeps its permissions: ${describeGrants(before)}`);
+  const values = (await list()).flatMap(({ record, values }) =>
+    record.name === id || isEmpty(record.grants) ? values : [],
+  );
+  return new Map(
+    values.flatMap((value) => {
+      const record = readRecord(partsOfValue(value)?.text ?? '');
+      return record === null ? [] : [[keyOf(record, value), value] as const];
+    }),
+  );
+}
+
+function peersOf({ at }: ClientRequest, statuses: readonly Status[], task: InviteTask): readonly Peer[] {
+  const reached = at.map((address, index) => ({ id: replicaIdOf((statuses[index] as Status).origin), ...address }));
+  const peers = (task.peers.length > 0 ? task.peers : reached).filter(
+    ({ id }, index, all) =>
+      baseIdOf(id as ReplicaId) !== task.replica && all.findIndex((one) => one.id === id) === index,
+  );
+  if (peers.length === 0) {
+    const advice = 'Choose another ID, or name another replica with --at or --peer.';
+    throw new BaristaError('ERR_OPTION', `replica ${printable(task.replica)} cannot be its own peer`, { advice });
+  }
+  for (const peer of peers.filter(({ host }) => host === 'localhost' || isLoopback(host))) {
+    printMessage(
+      `other machines cannot reach replica ${peer.id} at ${formatAddress(peer)}. If the new replica runs on one, invite it with --peer ${shellWord(`${peer.id}=HOST:${peer.port}`)}`,
+    );
+  }
+  return peers;
+}
+
+/** The order of a replica's keys is that of their certificates' beginnings, which count whole seconds. */
+function beginningAfter(earlier: readonly X509Certificate[]): number {
+  const now = Date.now();
+  const beginnings = ofNewestKey(earlier, now).map(({ validFrom }) => Date.parse(validFrom) + 1_000);
+  return Math.min(now, Math.max(now - BEGINS_EARLIER_MS, ...beginnings));
+}
+
+/** Fails before anything is changed if the file cannot be created. */
+function checkOutput(out: string): void {
+  if (out === '' || out === '-')
+    throw new BaristaError('ERR_OPTION', '--out requires a file, since an invitation is a secret');
+  try {
+    accessSync(dirname(out), constants.W_OK);
+    if (lstatSync(out, { throwIfNoEntry: false }) === undefined) return;
+  } catch (thrown) {
+    throw newFileError('ERR_OUTPUT', thrown, out);
+  }
+  const advice = 'Choose another name, or remove the file.';
+  throw new BaristaError('ERR_OPTION', `${out} already exists; nothing was changed`, { advice });
+}
+
+function writeSecret(path: string, text: string): void {
+  try {
+    writeFileSync(path, text, { mode: 0o600, flag: 'wx', flush: true });
+    syncDirectory(dirname(path));
+  } catch (thrown) {
+    if (systemCodeOf(thrown) !== 'EEXIST') rmSync(path, { force: true });
+    throw newFileError('ERR_OUTPUT', thrown, path);
+  }
+}

@@ -1,0 +1,129 @@
+import type { X509Certificate } from 'node:crypto';
+import { messageOf, toBaristaError } from '../../base/errors.js';
+import { baseIdOf, compareIds, isQuarantineId, replicaIdOf } from '../../base/ids.js';
+import { printable } from '../../base/printable.js';
+import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
+import type { Status } from '../../kv/core/messages/admin.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
+import { type Authority, authorityIn, endOf } from '../../net/tls/authority.js';
+import { firstExpiry } from '../../net/tls/chain.js';
+import { fileNameOf } from '../../net/tls/folder.js';
+import { BEGINS_EARLIER_MS, certify } from '../../net/tls/issue.js';
+import { timeText } from '../../net/tls/signer.js';
+import type { ReplicaConnection } from '../../rpc/client.js';
+import { issuedCertificates, ofNewestKey, publish, saveIssued } from '../../server/access/issued-certificates.js';
+import { clusterOf, credentialsOf, listRecords } from '../../server/access/manage-permissions.js';
+import { isEmpty } from '../../server/access/record.js';
+import type { ClientRequest } from '../kv/client-request.js';
+import { withReplica } from '../kv/connections.js';
+import { printMessage } from '../print-message.js';
+import { showLines } from '../standard-streams.js';
+import { statusForAuthority } from './known-replicas.js';
+import { awaitChange } from './permission-waits.js';
+
+export interface RenewTask {
+  readonly kind: 'certs';
+  /** The directory with the CA key. */
+  readonly authority: string;
+  readonly days: number;
+  /** How long to wait until all replicas have their certificates; null not to wait. */
+  readonly waitMs: number | null;
+}
+
+/** Executes `barista certs renew`. */
+export async function handleRenew(request: ClientRequest, task: RenewTask): Promise<number> {
+  const { timeoutMs } = request;
+  const authority = authorityIn(task.authority);
+  const status = await statusForAuthority(request, task);
+  const tls = credentialsOf(task, request.tls);
+  const problems: string[] = [];
+  await withReplica({ ...request, at: [status.at], tls }, async (replica) => {
+    const records = (await listRecords(replica, timeoutMs, null, tls)).map(({ record }) => record);
+    const revoked = new Set(records.filter((it) => it.kind === 'replica' && isEmpty(it.grants)).map((it) => it.name));
+    const issued = await issuedCertificates(task.authority, authority, replica, timeoutMs);
+    const { members, retired } = membersOf(status);
+    let last: AcceptStamp | null = null;
+    for (const id of [...new Set([...members, ...retired, ...issued.keys()])].sort(compareIds)) {
+      const earlier = ofNewestKey(issued.get(id) ?? [], Date.now());
+      const absence = members.has(id) ? null : retired.has(id) ? 'retired' : 'not a member';
+      const skipped = revoked.has(id) ? 'revoked' : absence;
+      if (skipped !== null) await showLines([`skipped ${printable(id)}: ${skipped}`]);
+      else if (earlier.length === 0) problems.push(unknownKeyProblem(id, task.authority));
+      else {
+        last = await renew(replica, timeoutMs, task, authority, id, earlier);
+        if (lastExpiry(earlier) < Date.now()) problems.push(expiredProblem(id, lastExpiry(earlier)));
+      }
+    }
+    warnOfAuthority(authority, task.days);
+    for (const problem of problems) printMessage(problem);
+    if (last === null) return;
+    if (task.waitMs === null)
+      return printMessage(
+        'each replica adopts its certificate when it next syncs, and one of release 0.4.0 or earlier after its upgrade',
+      );
+    await awaitChange(replica, { timeoutMs, waitMs: task.waitMs }, last, revoked, OFFLINE_ADVICE);
+    printMessage('all replicas have received their certificates');
+  });
+  return problems.length === 0 ? 0 : 1;
+}
+
+const OFFLINE_ADVICE =
+  'Each adopts its certificate when it next syncs, which it must do before its present one expires.';
+
+/** The configured IDs of the replicas that a status knows. Machines that share an ID have one certificate. */
+function membersOf(status: Status): { readonly members: ReadonlySet<string>; readonly retired: ReadonlySet<string> } {
+  const gone = retiredPeersOf(status);
+  const origins = [status.origin, ...status.seen.sorted().map(([origin]) => origin), ...status.waitsFor];
+  const ids = [...origins.map(replicaIdOf), ...status.links.map(({ peer }) => peer)];
+  const members = new Set(ids.filter((id) => !gone.has(id) && !isQuarantineId(id)).map(baseIdOf));
+  return { members, retired: new Set([...gone].map(baseIdOf)) };
+}
+
+async function renew(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  task: RenewTask,
+  authority: Authority,
+  id: string,
+  earlier: readonly X509Certificate[],
+): Promise<AcceptStamp> {
+  const { publicKey, validFrom } = earlier[0] as X509Certificate;
+  // A renewal that began before the key's first certificate would make the key older than one that it has replaced.
+  const validity = { from: Math.max(Date.now() - BEGINS_EARLIER_MS, Date.parse(validFrom)), until: endOf(task.days) };
+  const certificate = certify(clusterOf(authority), { kind: 'replica', name: id }, publicKey, validity, authority);
+  const stamp = await publish(replica, timeoutMs, authority, id, certificate).catch((thrown) => {
+    const error = toBaristaError(thrown);
+    const advice = 'If that replica runs release 0.4.0 or earlier, upgrade it, or name another with --at.';
+    throw error.code === 'ERR_DENIED' ? error.advised(advice) : error;
+  });
+  try {
+    saveIssued(task.authority, authority, id, certificate);
+  } catch (thrown) {
+    // The key is unchanged, so a read-only directory lacks nothing that a later renewal needs.
+    printMessage(`saved no copy of the certificate: ${messageOf(thrown)}`);
+  }
+  const [before, until] = [lastExpiry(earlier), Date.parse(certificate.validTo)];
+  const longer = before > until ? `; it keeps the one that is valid until ${timeText(before)}` : '';
+  await showLines([`renewed ${printable(id)} until ${timeText(until)}${longer}`]);
+  return stamp;
+}
+
+function lastExpiry(certificates: readonly X509Certificate[]): number {
+  return Math.max(...certificates.map(({ validTo }) => Date.parse(validTo)));
+}
+
+function unknownKeyProblem(id: string, folder: string): string {
+  return `replica ${id} was not renewed: no certificate of it from this CA was found. Copy its .crt file to ${folder}/${fileNameOf('replica', id)}.crt and run the command again, or give it a new file with barista invite`;
+}
+
+function expiredProblem(id: string, at: number): string {
+  return `replica ${id} cannot receive its renewal: its certificate expired on ${timeText(at)}. Give it a new file with barista invite`;
+}
+
+function warnOfAuthority({ certificate, intermediates }: Authority, days: number): void {
+  const ends = firstExpiry([certificate, ...intermediates]);
+  if (ends >= endOf(days)) return;
+  printMessage(
+    `the CA expires on ${timeText(ends)}, and these certificates with it. Rotate or renew the CA before then`,
+  );
+}

@@ -7,6 +7,7 @@ import { CORE_LIMITS } from '../../src/kv/core/model/limits.js';
 import { DEFAULT_SETTINGS, RENEWALS_MAX } from '../../src/kv/driver/settings.js';
 import * as rpc from '../../src/net/limits.js';
 import * as denials from '../../src/server/access/denial-log.js';
+import * as discovery from '../../src/server/discovery/candidates.js';
 import * as web from '../../src/server/web/limits.js';
 
 const MIB = 1024 * 1024;
@@ -23,6 +24,9 @@ test.each([
   ['Other keys that a merge reads', base.READS_MAX],
   ['Origins', base.ORIGINS_MAX],
   ['Links per replica', DEFAULT_SETTINGS.linksMax],
+  ['Links of a replica at which', discovery.DISCOVERY_LINKS_MAX],
+  ['Announced addresses', discovery.CANDIDATES_MAX, discovery.CANDIDATES_PER_HOST_MAX],
+  ['Addresses that are examined', discovery.PROBES_MAX],
   ['Connections per server', rpc.CONNECTIONS_MAX, rpc.IDLE_MS_MIN / 1_000],
   ['Queueing time', rpc.WAIT_MS_MAX / 1_000],
   ['Memory for partial frames', rpc.HELD_BYTES_MAX / MIB],

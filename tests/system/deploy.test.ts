@@ -16,8 +16,11 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { execa } from 'execa';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { invitedShop } from '../server/access/invited.js';
+import { pageOf } from '../support/as-printed.js';
 import { CLI } from '../support/barista.js';
 import { onlyLong } from '../support/length.js';
+import { freePort } from '../support/ports.js';
 import { hasTool } from '../support/tools.js';
 
 /* The files of deploy/: their commands run as written, except for the folders. */
@@ -76,6 +79,19 @@ describe('with systemd', () => {
     },
   );
 
+  test('an invited replica joins and is backed up with the configuration of the manual', async () => {
+    command('barista', `exec node '${CLI}' "$@"`);
+    const { depot, invite } = await invitedShop();
+    const [, printed] = /^cat > \/etc\/barista\.yaml <<'END'\n(.*?)^END$/ms.exec(pageOf('operate/clusters.md'));
+    const settings = printed.replace('/etc/barista/till.invite', await invite('till'));
+    writeFileSync(join(folder, 'barista.yaml'), settings.replaceAll('7071', await freePort()));
+    const { env } = await start(wordsOf('barista.service'), {});
+    await (await depot.session().put('price/tea', '2')).replicated(2, { timeoutMs: PATIENCE_MS });
+    mkdirSync(join(folder, 'barista-backups'));
+    const [program, ...words] = wordsOf('barista-backup.service');
+    expect((await execa(program, words, { env })).stdout).toMatch(/^file .*barista-backups\/shop-till-.*\.backup\n/);
+  });
+
   test('a replica signals readiness and liveness, is backed up, and shuts down cleanly', async () => {
     command('barista', `exec node '${CLI}' "$@"`);
     command('systemd-notify', `echo "$@" >> '${folder}/told'`);
@@ -113,7 +129,9 @@ onlyLong('the commands of the Dockerfile install and run a replica', { timeout: 
   const own = { ...env, BARISTA_HOST: '127.0.0.1', BARISTA_PORT: '0', BARISTA_DATA_DIR: join(folder, 'data') };
   const patterns = [/^ENTRYPOINT (.*)$/m, /^CMD (.*)$/m, /^HEALTHCHECK .*?CMD (.*)$/m];
   const [entry, first, health] = patterns.map((pattern) => JSON.parse(pattern.exec(file)[1]));
-  const { server, env: path } = await start([...entry, ...first], { ...own, BARISTA_ID: 'till' });
+  const { depot, invite } = await invitedShop();
+  const { server, env: path } = await start([...entry, ...first], { ...own, BARISTA_JOIN: await invite('till') });
+  await (await depot.session().put('price/tea', '2')).replicated(2, { timeoutMs: PATIENCE_MS });
   expect((await execa(health[0], health.slice(1), { env: path, reject: false })).exitCode).toBe(0);
   server.kill('SIGTERM');
   expect((await server).exitCode).toBe(0);

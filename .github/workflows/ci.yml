@@ -25,7 +25,7 @@ jobs:
       # Debian 12 has the Thrift compiler version that scripts/gen-thrift.sh requires.
       image: node:${{ matrix.node }}-bookworm
       # Tests need an init process to reap orphans, and permission to create namespaces and mount small disks.
-      options: --init --cap-add SYS_ADMIN --security-opt apparmor=unconfined
+      options: --init --cap-add SYS_ADMIN --cap-add NET_ADMIN --security-opt apparmor=unconfined
     steps:
       - uses: actions/checkout@v4
         with:

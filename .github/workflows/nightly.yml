@@ -24,7 +24,7 @@ jobs:
     container:
       # The same container as in ci.yml, with the main version of Node.js.
       image: node:24-bookworm
-      options: --init --cap-add SYS_ADMIN --security-opt apparmor=unconfined
+      options: --init --cap-add SYS_ADMIN --cap-add NET_ADMIN --security-opt apparmor=unconfined
     steps:
       - uses: actions/checkout@v4
         with:

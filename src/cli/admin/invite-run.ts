@@ -6,7 +6,7 @@ import { BaristaError, messageOf } from '../../base/errors.js';
 import { newFileError, systemCodeOf } from '../../base/file-error.js';
 import { baseIdOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { printable } from '../../base/printable.js';
-import { syncDirectory } from '../../disk/node/directory.js';
+import { flushName } from '../../disk/node/flush-output.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import { isLoopback } from '../../net/compression.js';
 import { type Authority, authorityIn, endOf } from '../../net/tls/authority.js';
@@ -174,7 +174,7 @@ function checkOutput(out: string): void {
 function writeSecret(path: string, text: string): void {
   try {
     writeFileSync(path, text, { mode: 0o600, flag: 'wx', flush: true });
-    syncDirectory(dirname(path));
+    flushName(path);
   } catch (thrown) {
     if (systemCodeOf(thrown) !== 'EEXIST') rmSync(path, { force: true });
     throw newFileError('ERR_OUTPUT', thrown, path);

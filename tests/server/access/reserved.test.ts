@@ -71,3 +71,32 @@ test('small pages skip the records, and reveal no name', async () => {
   };
   expect(await codeOf(write(ann, 'z', merge))).toBe('ERR_DENIED');
 });
+
+test('a scan that continues from a key outside its range returns only keys that the user may read', async () => {
+  const shop = new Shop();
+  const hub = await shop.open('hub');
+  await shop.grant(hub, 'user', 'ann', { grants: { read: ['menu/'] } });
+  for (const key of ['cash', 'menu/', 'menu/tea', 'menu0', 'wages']) await hub.session().put(key, 'x');
+  const ann = shop.connect(hub, ['user', 'ann']);
+  const request = {
+    range: { from: 'menu/', before: 'menu0' },
+    entriesMax: 9,
+    hold: false,
+    snapshot: null,
+    needs: null,
+  };
+  for (const [reverse, after, expected] of [
+    [false, 'a', ['menu/', 'menu/tea']],
+    [false, 'menu/', ['menu/tea']],
+    [false, 'menu0', []],
+    [true, 'z', ['menu/tea', 'menu/']],
+    [true, 'menu0', ['menu/tea', 'menu/']],
+    [true, 'd', []],
+  ]) {
+    const { entries } = await promised((done) => ann.call('scan', { reverse, after, ...request }, 60_000, done));
+    expect(
+      entries.map(({ key }) => key),
+      after,
+    ).toEqual(expected);
+  }
+});

@@ -88,7 +88,9 @@ export class Snapshots<Op, Value> {
   }
 
   /** Returns the next page, as of `reading` or its snapshot. ERR_SNAPSHOT if that snapshot is no longer open. */
-  scan(request: ScanRequest, reading: number, now: number): ScanReply<Value> | Refused {
+  scan(asked: ScanRequest, reading: number, now: number): ScanReply<Value> | Refused {
+    // The permissions cover only the range, so a page must not begin before it.
+    const request = beginsEarly(asked) ? { ...asked, after: null } : asked;
     for (const [number, { usedAt }] of this.#open) if (now - usedAt > SNAPSHOT_IDLE_MS) this.#close(number);
     const { snapshot: number, hold } = request;
     const held = number === null ? null : this.#find(number, request);
@@ -292,4 +294,10 @@ function isAhead(
 function bytesOf<Value>(key: string, kept: SavedValue<Value>): number {
   const value = isRefused(kept) || isAbsent(kept) ? null : kept.value;
   return KEPT_BYTES_MIN + 2 * key.length + (ArrayBuffer.isView(value) ? value.byteLength : 0);
+}
+
+/** True if `after` precedes the whole range, in the order of the scan. */
+function beginsEarly({ range: { from, before }, reverse, after }: ScanRequest): boolean {
+  if (after === null) return false;
+  return reverse ? before !== null && compareKeys(after, before) >= 0 : from !== null && compareKeys(after, from) < 0;
 }

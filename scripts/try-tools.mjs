@@ -1,5 +1,5 @@
 /**
- * `node scripts/try-tools.mjs [yarn] [pnpm] [next]` installs the packed package with each of these tools, in their default
+ * `node scripts/try-tools.mjs [yarn] [pnpm] [next] [jest]` installs the packed package with each of these tools, in their default
  * configuration and in an empty directory, and runs programs there. The package must be built.
  */
 import assert from 'node:assert/strict';
@@ -92,6 +92,12 @@ const TOOLS = {
       server.kill('SIGKILL');
     }
     return run(folder, 'node', '-p', "require('next/package.json').version");
+  },
+
+  jest(folder, tarball) {
+    install(folder, tarball, 'jest');
+    run(folder, 'node', '--experimental-vm-modules', 'node_modules/jest/bin/jest.js', '--runInBand');
+    return run(folder, 'npx', 'jest', '--version');
   },
 };
 

@@ -86,7 +86,7 @@ const UNSENT = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETU
 
 /** True if the request was certainly never sent. */
 export function isUnsent(error: BaristaError): boolean {
-  for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
+  for (let cause: unknown = error; isError(cause); cause = cause.cause) {
     // An established connection can fail with the same codes, after the request was sent.
     if ('syscall' in cause && (cause.syscall === 'read' || cause.syscall === 'write')) return false;
     if ('code' in cause && UNSENT.some((code) => code === cause.code)) return true;
@@ -94,6 +94,11 @@ export function isUnsent(error: BaristaError): boolean {
   return false;
 }
 
+/** Like `instanceof Error`, but also for another realm. Under Jest, the errors of Node.js come from one. */
+export function isError(thrown: unknown): thrown is Error {
+  return thrown instanceof Error || Object.prototype.toString.call(thrown) === '[object Error]';
+}
+
 export function messageOf(thrown: unknown): string {
-  return thrown instanceof Error ? thrown.message : String(thrown);
+  return isError(thrown) ? thrown.message : String(thrown);
 }

@@ -1,4 +1,4 @@
-import { BaristaError, type ErrorCode, messageOf } from './errors.js';
+import { BaristaError, type ErrorCode, isError, messageOf } from './errors.js';
 
 interface SystemErrorInfo {
   readonly why: string;
@@ -35,7 +35,7 @@ const SYSTEM_ERRORS: Readonly<Record<string, SystemErrorInfo>> = {
 
 /** The system error code, such as ENOENT; empty if there is none. */
 export function systemCodeOf(thrown: unknown): string {
-  return thrown instanceof Error && 'code' in thrown ? String(thrown.code) : '';
+  return isError(thrown) && 'code' in thrown ? String(thrown.code) : '';
 }
 
 /** Describes a failed file operation with its cause and advice: `cannot write notes/all: the disk is full (ENOSPC)`. */

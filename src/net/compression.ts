@@ -1,4 +1,5 @@
 import { deflateRawSync, type InflateRaw, inflateRawSync } from 'node:zlib';
+import { isError } from '../base/errors.js';
 import { malformed } from './field-error.js';
 import { DEFLATED_BYTES_MIN, FRAME_BYTES_MAX } from './limits.js';
 
@@ -43,7 +44,7 @@ export function inflated(bytes: Uint8Array): Buffer {
       info: true,
     }) as unknown as typeof result;
   } catch (thrown) {
-    if (!(thrown instanceof Error && 'code' in thrown)) throw thrown;
+    if (!(isError(thrown) && 'code' in thrown)) throw thrown;
     if (thrown.code === 'ERR_BUFFER_TOO_LARGE') {
       throw malformed(`the compressed data inflates to more than ${FRAME_BYTES_MAX} bytes`);
     }

@@ -3,7 +3,7 @@ import { connect, isIP, type OnReadOpts, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { type Address, formatAddress } from '../base/address.js';
 import { DialError } from '../base/dial-error.js';
-import { messageOf } from '../base/errors.js';
+import { isError, messageOf } from '../base/errors.js';
 import { systemCodeOf } from '../base/file-error.js';
 import { type Done, fail, succeed } from '../base/outcome.js';
 import { DESCRIPTORS, NO_DESCRIPTORS } from './descriptors.js';
@@ -112,7 +112,7 @@ export function dial(address: Address, done: Done<Socket>, options: DialOptions 
 }
 /** Describes a connection failure. If `names` is true, the text includes the address. */
 function reasonOf(cause: unknown, names: boolean): string {
-  const address = cause instanceof Error && 'address' in cause ? String(cause.address) : '';
+  const address = isError(cause) && 'address' in cause ? String(cause.address) : '';
   const where = names ? ` at ${address}` : '';
   switch (systemCodeOf(cause)) {
     case 'ECONNREFUSED':

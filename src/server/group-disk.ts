@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { BaristaError, messageOf, toBaristaError } from '../base/errors.js';
+import { BaristaError, isError, messageOf, toBaristaError } from '../base/errors.js';
 import type { Log } from '../base/log.js';
 import { type Done, fail, promised, succeed } from '../base/outcome.js';
 import { setAside } from '../disk/node/set-aside.js';
@@ -45,7 +45,7 @@ export class FileGroupDisk implements GroupDisk {
       // They differ if the directory was opened with --new-incarnation since the member wrote this file.
       return reopenedAs === this.#reopenedAs ? identity : { dormant: 'copy', ...identity };
     } catch (thrown) {
-      if (thrown instanceof Error && 'code' in thrown && thrown.code === 'ENOENT') return null;
+      if (isError(thrown) && 'code' in thrown && thrown.code === 'ENOENT') return null;
       const message = `${path} cannot be read: ${messageOf(thrown)}`;
       throw new BaristaError('ERR_CORRUPT', message, { cause: thrown, advice: LOST });
     }

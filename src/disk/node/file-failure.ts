@@ -1,10 +1,10 @@
 import { getSystemErrorName } from 'node:util';
-import type { BaristaError } from '../../base/errors.js';
+import { type BaristaError, isError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 
 /** The system error code, such as ENOSPC. LMDB reports it as a number. */
 export function codeOf(thrown: unknown): string {
-  if (!(thrown instanceof Error) || !('code' in thrown)) return '';
+  if (!isError(thrown) || !('code' in thrown)) return '';
   const { code } = thrown;
   return typeof code === 'number' && code > 0 ? getSystemErrorName(-code) : String(code);
 }

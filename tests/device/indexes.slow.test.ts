@@ -85,6 +85,26 @@ describe('a stored index', () => {
     expect((await firstQuery(start, byTable, SEVEN, { version: 2 })).calls).toBe(COUNT);
   });
 
+  test.each(['function (a0) { [bytecode] }', 'function () {\n    [native code]\n}'])(
+    'needs a version if the text of its function is %j',
+    async (text) => {
+      const { start, stored } = await shop();
+      // No sample of the entries tells these two apart, except by chance.
+      const among = (...guests) => Object.assign((order) => guests.includes(order.guest), { toString: () => text });
+      await firstQuery(start, among(), {});
+      expect(stored()).toBe('');
+      const changed = among('secret-700', 'secret-2200');
+      expect(await firstQuery(start, changed, { equals: true })).toMatchObject({
+        keys: ['00700', '02200'],
+        calls: COUNT,
+      });
+      await firstQuery(start, changed, {}, { version: 1 });
+      expect((await firstQuery(start, changed, { equals: true }, { version: 1 })).calls).toBeLessThanOrEqual(
+        CHECKS_MAX,
+      );
+    },
+  );
+
   test('is rebuilt if the same text yields other values', async () => {
     const { start } = await shop();
     const by = (field) => (order) => order[field];

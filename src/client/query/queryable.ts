@@ -27,6 +27,9 @@ import { type Ordering, Table } from './table.js';
 /** The most invalid entries that one result warns about. */
 const WARNINGS_MAX = 10;
 
+/** The text of a bound or native function, and of every function in Hermes. */
+const NO_SOURCE = /\{\s*\[(?:bytecode|native code)\]\s*\}\s*$/;
+
 const KEY_QUERY: OptionNames<KeyQuery> = {
   index: true,
   prefix: true,
@@ -86,7 +89,8 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
     checkType('stored', stored, 'boolean');
     if (typeof version !== 'number') checkType('version, unless a number,', version, 'string');
     const [queries, id] = [this.#local, JSON.stringify([this.prefix, name])];
-    const declaration = JSON.stringify([String(indexValueOf), this.#codec.name, isMulti, version, stored]);
+    const source = String(indexValueOf);
+    const declaration = JSON.stringify([source, this.#codec.name, isMulti, version, stored]);
     const [table, ...known] = queries.indexes.get(id) ?? [];
     const declared = [this.#codec, indexValueOf, declaration];
     if (declared.every((part, i) => part === known[i])) return;
@@ -102,7 +106,9 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
         throw new BaristaError('ERR_INVALID_VALUE', message, { cause, advice });
       }
     };
-    const ordering: Ordering = { list, isMulti, stored: stored ? [name, declaration] : undefined };
+    // Nothing would show that such a function has changed since its index was stored.
+    const isUnknown = version === '' && NO_SOURCE.test(source);
+    const ordering: Ordering = { list, isMulti, stored: stored && !isUnknown ? [name, declaration] : undefined };
     table?.clear(null, ordering);
     queries.indexes.set(id, [table ?? queries.indexOf(this.#extentOf({}), ordering), ...declared]);
     if (table !== undefined) queries.wake();

@@ -9,6 +9,7 @@ from .connection import Connection, Endpoint
 from .errors import BaristaError, MissingError, UnreachableError
 from .guarantees import DEFAULT_GUARANTEES, GUARANTEES
 from .history import Conflict, Fate, PastWrite
+from .scan import Entry
 from .session import Session, connect
 from .tls import Tls
 from .watch import Change, Watch
@@ -22,6 +23,7 @@ __all__ = [
     "Conflict",
     "Connection",
     "Endpoint",
+    "Entry",
     "Fate",
     "MissingError",
     "Operation",

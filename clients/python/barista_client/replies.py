@@ -42,7 +42,7 @@ def times_of(vector: Iterable[ttypes.VectorEntry]) -> Dict[Origin, int]:
     return {origin_of(entry.origin): time_of(entry.acceptTime) for entry in vector}
 
 
-def omissions_of(reply: Union[ttypes.Lookups, ttypes.WatchChanges]) -> Omissions:
+def omissions_of(reply: Union[ttypes.Lookups, ttypes.ScanPage, ttypes.WatchChanges]) -> Omissions:
     if any(not isinstance(absent.key, str) or absent.basis is None for absent in reply.absent or []):
         raise malformed("an absent key is incomplete")
     return Omissions({absent.key: times_of(absent.basis) for absent in reply.absent or []}, times_of(reply.unnamed or []))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import threading
 import time
 import uuid
@@ -29,6 +30,7 @@ from .history import (
     restoring,
 )
 from .replies import malformed, missing_of, omissions_of, one_of, stamp_of, time_of, times_of, vector_of
+from .scan import PAGE_ENTRIES, Entry, Page, end_of_prefix, read_page
 from .tls import Tls
 from .watch import SLICE, Watch, position_of
 from .writes import Operation, Origin, Stamp, Write
@@ -170,6 +172,80 @@ class Session:
                 self._state.found(key, stamp, basis)
             self._state.omitted(omissions, set(asked).__contains__)
             return {key: value for key, (value, _, _) in found.items()}
+
+    def scan(
+        self,
+        prefix: str = "",
+        *,
+        after: Optional[str] = None,
+        reverse: bool = False,
+        limit: Optional[int] = None,
+        snapshot: bool = True,
+    ) -> Iterator[Entry]:
+        """Iterate over the keys that start with ``prefix`` and their values, in the order of their UTF-8 bytes.
+
+        The scan starts when its first entry is requested, and the session records each entry as read. All pages come
+        from one snapshot at one replica, which expires a minute after the last page (ERR_SNAPSHOT). Without
+        ``snapshot``, each page may come from another state and replica. To resume after an error, pass the last key
+        as ``after``. Raises ERR_BEHIND if every responding replica is still catching up.
+        """
+        if prefix != "":
+            check_key(prefix)
+        if after is not None and not check_key(after).startswith(prefix):
+            raise BaristaError("ERR_OPTION", f"after must be a whole key with the prefix {prefix!r}, not {after!r}")
+        if limit is not None and (not isinstance(limit, int) or isinstance(limit, bool) or limit < 0):
+            raise BaristaError("ERR_OPTION", f"limit must be an integer from 0, not {limit!r}")
+        request = ttypes.ScanRequest(
+            atLeast=prefix or None, below=end_of_prefix(prefix), reverse=bool(reverse), after=after, hold=bool(snapshot)
+        )
+        return self._scan(prefix, request, float("inf") if limit is None else limit)
+
+    def _scan(self, prefix: str, request: ttypes.ScanRequest, left: float) -> Iterator[Entry]:
+        page: Optional[Page] = None
+        try:
+            while left > 0 and (page is None or page.up_to is not None):
+                request.entriesMax = min(left, PAGE_ENTRIES)
+                with self._lock:
+                    page = self._next_page(prefix, request, page)
+                request.after, request.snapshot = page.up_to, page.snapshot
+                left -= len(page.found)
+                for entry, stamp, basis in page.found:
+                    with self._lock:
+                        # The snapshot may be older than later reads. With a basis, this adds to their dependencies.
+                        self._state.found(entry.key, stamp, basis)
+                    yield entry
+        except BaristaError:
+            # The replica may be unreachable, and its snapshot expires by itself.
+            page = None
+            raise
+        finally:
+            if page is not None and page.snapshot is not None:
+                self._release(page.connection, request)
+
+    def _next_page(self, prefix: str, request: ttypes.ScanRequest, last: Optional[Page]) -> Page:
+        if last is None or last.snapshot is None or self._closed:
+            request.needs, request.asOf = vector_of(self._state.needs_under(prefix)), self._state.as_of
+            page = self._first(lambda connection: read_page(connection, request))
+        elif last.connection in self._connections:
+            page = read_page(last.connection, request)
+        else:
+            raise BaristaError("ERR_SNAPSHOT", "the session has left the replica that holds the scan's snapshot")
+        self._state.missed(page.expired)
+        self._state.omitted(page.omissions, lambda key: key.startswith(prefix))
+        return page
+
+    def _release(self, connection: Connection, request: ttypes.ScanRequest) -> None:
+        """Free the snapshot of a scan that ends early. A replica holds only a few."""
+        # The garbage collector may end a scan within another call of this thread, which has the lock.
+        if not self._lock.acquire(blocking=False):
+            return
+        try:
+            request.entriesMax, request.hold = 1, False
+            if not self._closed and connection in self._connections:
+                with contextlib.suppress(BaristaError):
+                    read_page(connection, request)
+        finally:
+            self._lock.release()
 
     def merge(
         self,

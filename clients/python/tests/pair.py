@@ -24,6 +24,9 @@ class Pair(unittest.TestCase):
         cls.a, cls.b, cls.whole = (os.environ[name] for name in ("BARISTA_A", "BARISTA_B", "BARISTA_WHOLE"))
 
     def setUp(self) -> None:
+        self.unlink()
+
+    def unlink(self) -> None:
         for at, peer in ((self.a, "b"), (self.b, "a")):
             self.ask(at, "unlink", ttypes.UnlinkRequest(peer=peer))
 

@@ -7,7 +7,7 @@
 //   issuer               written before an issue; once it is stable, every till has been heard
 //
 // Any till may raise a quota, but only its owner lowers it. So the owner's view of its quota is never too high.
-import { json } from 'barista';
+import { BaristaError, json } from 'barista';
 
 const WISH_MS = 3_600_000;
 
@@ -53,10 +53,16 @@ export function openTill(replica) {
     /**
      * Creates the tickets of an event in this till's quota. False if the event exists. Only one till may issue each event.
      * It waits until it has heard from all tills that it knows, in case it has issued the event before it lost its disk.
+     * While one is away, it rejects with ERR_TIMEOUT and issues nothing.
      */
     issue: async (event, count, options) => {
       checkCount(count);
-      await (await session.put('issuer', replica.origin)).stable(options);
+      const marker = await session.put('issuer', replica.origin);
+      await marker.stable(options).catch((cause) => {
+        // The advice of this error is about the marker, which has been written.
+        const advice = 'Call issue again when all tills are reachable or retired.';
+        throw new BaristaError(cause.code, `no ticket was issued: ${cause.message}`, { cause, advice });
+      });
       return inTurn(async (account) => {
         if ((await events.get(event)) > 0) return false;
         await session.batch([events.part.increment(event, count), quotasOf(event).part.increment(account, count)]);

@@ -1,6 +1,6 @@
 import { binary, json, utf8 } from 'barista';
 import { createCluster } from 'barista/testing';
-import { expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { decideRequests, foundPrimary, request, stateOf, takeOver } from '../../../examples/bookings/bookings.js';
 import { searchLength } from '../../support/length.js';
 import { below, disturb, pick, seedsOf } from './disturb.js';
@@ -19,11 +19,12 @@ function serve(replica, errors) {
 /** Checks the decisions that a node shows, also against those that any node has shown before. */
 async function check(node, shown) {
   const decisions = await rowsOf(node, 'booking/');
-  const taken = decisions.filter(({ value }) => value.isAccepted).flatMap(({ value }) => value.seats);
+  const taken = decisions.filter(({ value }) => value.isAccepted && !value.endedBy).flatMap(({ value }) => value.seats);
   expect(taken, 'no seat is booked twice').toEqual([...new Set(taken)]);
   for (const { key, value } of decisions) {
-    expect(value, `the decision on ${key} is final`).toEqual(shown.get(key) ?? value);
-    shown.set(key, value);
+    const { endedBy: _, ...decision } = value;
+    expect(decision, `the decision on ${key} is final`).toEqual(shown.get(key) ?? decision);
+    shown.set(key, decision);
   }
   return decisions;
 }
@@ -43,7 +44,13 @@ async function play(seed) {
   /** The requests that must be decided in the end. */
   let ids = [];
   let lastId = 0;
+  const hasChanges = seed % 2 === 1;
   const book = (node) => {
+    if (hasChanges && ids.length > 0 && below(cluster, 2) === 0) {
+      const change = { seats: SEATS.filter(() => below(cluster, 6) === 0), guest: 'Kim', replaces: pick(cluster, ids) };
+      ids.push(`${++lastId}`);
+      return request(storeOf(node), ids.at(-1), change);
+    }
     ids.push(`${++lastId}`);
     const seats = Array.from({ length: 1 + below(cluster, 2) }, () => pick(cluster, SEATS));
     return request(storeOf(node), ids.at(-1), { seats, guest: 'Kim' });
@@ -80,9 +87,15 @@ async function play(seed) {
   const decisions = await check(nodes[0], shown);
   expect(decisions.length, 'no decision is lost').toBe(shown.size);
   const owners = new Map((await rowsOf(nodes[0], 'seat/', utf8)).map(({ key, value }) => [key, value]));
+  const accepted = decisions.filter(({ value }) => value.isAccepted);
+  const replaced = accepted.flatMap(({ value }) => value.replaces ?? []);
+  expect(replaced, 'a booking is changed once').toEqual([...new Set(replaced)]);
+  const held = accepted.flatMap(({ key, value }) =>
+    replaced.includes(key) ? [] : value.seats.map((seat) => [seat, key]),
+  );
+  expect(owners, 'exactly the seats of current bookings are taken').toEqual(new Map(held));
   for (const { key, value } of decisions) {
-    if (value.isAccepted) expect(value.seats.map((seat) => owners.get(seat))).toEqual(value.seats.map(() => key));
-    else
+    if (!value.isAccepted && !hasChanges)
       expect(
         value.seats.some((seat) => owners.has(seat)),
         `${key} is refused for a reason`,
@@ -92,7 +105,7 @@ async function play(seed) {
     expect(await rowsOf(node, 'booking/')).toEqual(decisions);
     expect([...(await rowsOf(node, 'request/'))]).toEqual([]);
   }
-  for (const id of ids) expect(await stateOf(nodes[4], id)).toMatch(/accepted|refused/);
+  for (const id of ids) expect(await stateOf(nodes[4], id)).toMatch(/accepted|refused|changed|cancelled/);
   expect(errors).toEqual([]);
   await cluster.close();
 }
@@ -149,7 +162,10 @@ test('a takeover that fails leaves the primary in office', async () => {
   await cluster.converge();
   cluster.partition(till);
   await takeOver(office);
-  await expect(takeOver(till, { timeoutMs: 50 })).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
+  await expect(takeOver(till, { timeoutMs: 50 })).rejects.toMatchObject({
+    code: 'ERR_TIMEOUT',
+    advice: expect.stringMatching(/^Call takeOver again/),
+  });
   await expect(foundPrimary(till)).rejects.toThrow('has a primary');
   await expect(takeOver(await cluster.openReplica({ id: 'empty', peers: [] }))).rejects.toThrow('has not synced');
   await request(till.session(), '1', { seats: ['A1'], guest: 'Kim' });
@@ -157,4 +173,66 @@ test('a takeover that fails leaves the primary in office', async () => {
   await cluster.converge();
   expect(await stateOf(till.session(), '1')).toBe('accepted');
   await cluster.close();
+});
+
+describe('a change', () => {
+  async function boxOffice() {
+    const cluster = createCluster();
+    onTestFinished(() => cluster.close());
+    const office = await cluster.openReplica({ id: 'office' });
+    const phone = await cluster.openDevice({ follow: ['request/', 'booking/'] });
+    await foundPrimary(office);
+    decideRequests(office);
+    const ask = async (id, guest, seats, replaces) => {
+      await request(phone, id, { seats, guest, ...(replaces !== undefined && { replaces }) });
+      await cluster.converge();
+      return stateOf(phone, id);
+    };
+    const owners = async () => (await rowsOf(office, 'seat/', utf8)).map(({ key, value }) => `${key}:${value}`);
+    return { ask, owners, state: (id) => stateOf(phone, id) };
+  }
+
+  test('keeps, adds and frees seats, and a cancellation frees all', async () => {
+    const { ask, owners, state } = await boxOffice();
+    await ask('1', 'Kim', ['A1', 'A3']);
+    expect([await ask('2', 'Kim', ['A1', 'A2'], '1'), await state('1')]).toEqual(['accepted', 'changed']);
+    expect(await owners()).toEqual(['A1:2', 'A2:2']);
+    expect([await ask('3', 'Kim', [], '2'), await state('2'), await owners()]).toEqual(['accepted', 'cancelled', []]);
+    expect(await ask('4', 'Lee', ['A1'])).toBe('accepted');
+  });
+
+  test('that is refused leaves all bookings as they were', async () => {
+    const { ask, owners, state } = await boxOffice();
+    await ask('1', 'Kim', ['A1']);
+    await ask('2', 'Lee', ['A2']);
+    await ask('3', 'Lee', ['A3'], '2');
+    for (const [id, ...more] of [
+      ['taken', 'Kim', ['A3'], '1'],
+      ['of another guest', 'Lee', [], '1'],
+      ['of a changed booking', 'Lee', ['A4'], '2'],
+      ['of a refused one', 'Kim', ['A4'], 'taken'],
+      ['itself', 'Kim', ['A4'], 'itself'],
+      ['of no booking', 'Kim', []],
+      ['malformed', 'Kim', [], 1],
+    ])
+      expect(await ask(id, ...more), id).toBe('refused');
+    expect([await state('1'), await owners()]).toEqual(['accepted', ['A1:1', 'A3:3']]);
+  });
+
+  test('waits for a booking that it has overtaken', async () => {
+    const { ask, owners, state } = await boxOffice();
+    expect(await ask('1', 'Kim', [], '2')).toBe('tentative');
+    expect([await ask('2', 'Kim', ['A1']), await state('1'), await owners()]).toEqual(['cancelled', 'accepted', []]);
+  });
+
+  test('that exceeds a batch is refused, and blocks no other', async () => {
+    const { ask, owners } = await boxOffice();
+    const row = (name, length) => Array.from({ length }, (_, i) => `${name}${i}`);
+    await ask('1', 'Kim', row('A', 100));
+    expect([await ask('2', 'Kim', row('B', 26), '1'), await ask('3', 'Kim', row('B', 25), '1')]).toEqual([
+      'refused',
+      'accepted',
+    ]);
+    expect(await owners()).toHaveLength(25);
+  });
 });

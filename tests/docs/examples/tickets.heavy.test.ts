@@ -90,3 +90,21 @@ test('a till that has lost its disk does not issue an event again', async () => 
   expect([await till.issue('gala', 1), await till.left('gala')]).toEqual([false, 0]);
   await cluster.close();
 });
+
+test('an issue that fails says so, and works when it is repeated as advised', async () => {
+  const cluster = createCluster();
+  const [door, bar] = await Promise.all(['door', 'bar'].map((id) => cluster.openReplica({ id })));
+  await cluster.converge();
+  cluster.partition(bar);
+  const till = openTill(door);
+  const { code, message, advice } = await till.issue('gala', 100, { timeoutMs: 50 }).catch((error) => error);
+  expect([code, message, advice]).toEqual([
+    'ERR_TIMEOUT',
+    expect.stringMatching(/^no ticket was issued/),
+    expect.stringMatching(/^Call issue again/),
+  ]);
+  cluster.heal();
+  await cluster.converge();
+  expect([await till.left('gala'), await till.issue('gala', 100), await till.left('gala')]).toEqual([0, true, 100]);
+  await cluster.close();
+});

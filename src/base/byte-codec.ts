@@ -8,25 +8,40 @@ declare class TextDecoder {
   decode(bytes: Uint8Array): string;
 }
 
-const ENCODER = new TextEncoder();
-const DECODER = /* @__PURE__ */ new TextDecoder('utf-8', { fatal: false, ignoreBOM: true });
-const STRICT_DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+// They are created on first use, because React Native may get them from a polyfill after this module has loaded.
+let encoder: TextEncoder | undefined;
+let decoder: TextDecoder | undefined;
+let strictDecoder: TextDecoder | undefined;
 
 /** Encodes a string as UTF-8. It must not contain a lone surrogate. */
 export function bytesOf(text: string): Uint8Array {
-  return ENCODER.encode(text);
+  encoder ??= new TextEncoder();
+  return encoder.encode(text);
 }
 
 /** Writes an ASCII string to a buffer of the same length. If it is not ASCII, returns false and leaves garbage. */
 function writeAscii(text: string, to: Uint8Array): boolean {
-  const { read, written } = ENCODER.encodeInto(text, to);
+  encoder ??= new TextEncoder();
+  const { read, written } = encoder.encodeInto(text, to);
   return read === text.length && written === text.length;
+}
+
+function strict(): TextDecoder {
+  strictDecoder ??= new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+  return strictDecoder;
+}
+
+/** Decodes UTF-8. Throws a TypeError if the bytes are not UTF-8. */
+export function strictTextOf(bytes: Uint8Array): string {
+  return strict().decode(bytes);
 }
 
 /** Decodes UTF-8; null if the bytes are not UTF-8. */
 export function textOf(bytes: Uint8Array): string | null {
+  // A missing decoder must not pass for invalid bytes.
+  const own = strict();
   try {
-    return STRICT_DECODER.decode(bytes);
+    return own.decode(bytes);
   } catch {
     return null;
   }
@@ -34,7 +49,8 @@ export function textOf(bytes: Uint8Array): string | null {
 
 /** Decodes UTF-8, replacing invalid sequences with U+FFFD. */
 export function lossyTextOf(bytes: Uint8Array): string {
-  return DECODER.decode(bytes);
+  decoder ??= new TextDecoder('utf-8', { fatal: false, ignoreBOM: true });
+  return decoder.decode(bytes);
 }
 
 /** True if the string has no lone surrogate, and so can be encoded as UTF-8. Older browsers lack the method. */

@@ -370,6 +370,7 @@ export async function startReplica(
     const [hasCertificates, isInMemory] = [certificates !== null, options.dataDir === null];
     web ??= new Web({
       driver,
+      machine,
       service: local,
       attachments,
       hasCertificates,

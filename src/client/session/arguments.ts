@@ -1,4 +1,4 @@
-import { isBytes, isWellFormed } from '../../base/byte-codec.js';
+import { bytesOf, isBytes, isWellFormed, strictTextOf } from '../../base/byte-codec.js';
 import { checkKey } from '../../base/checks.js';
 import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
@@ -409,7 +409,7 @@ function encode<V>(codec: ValueCodec<V>, operation: Operation<V>): KvOperation {
 export const MERGE_PATCH = 'json-merge-patch@1';
 
 /** The same procedure, but it leaves an absent key absent. */
-const MERGE_PATCH_EXISTING = 'json-merge-patch-existing@1';
+export const MERGE_PATCH_EXISTING = 'json-merge-patch-existing@1';
 
 function isPatchProcedure(procedure: string): boolean {
   return procedure === MERGE_PATCH || procedure === MERGE_PATCH_EXISTING;
@@ -490,9 +490,6 @@ export function decodeOperation<V>(codec: ValueCodec<V>, key: string, operation:
   }
 }
 
-const encoder = new TextEncoder();
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-
 /** Stores strings as UTF-8. Rejects a string with a lone surrogate, which UTF-8 cannot represent. */
 export const utf8: ValueCodec<string> = {
   name: 'utf8',
@@ -500,9 +497,9 @@ export const utf8: ValueCodec<string> = {
   encode: (value) => {
     if (typeof value !== 'string') throw new TypeError(`expected a string, not ${kindName(value)}`);
     if (!isWellFormed(value)) throw new TypeError('it contains a lone surrogate, which UTF-8 cannot represent');
-    return encoder.encode(value);
+    return bytesOf(value);
   },
-  decode: (bytes) => decoder.decode(bytes),
+  decode: strictTextOf,
 };
 
 /** Hints for converting other types to bytes. */

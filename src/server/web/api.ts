@@ -52,6 +52,8 @@ export interface ProposedChange {
   readonly ttlMs: number | undefined;
   /** The key's value at this replica before the write; undefined if it is absent. */
   readonly current: DecodedValue | undefined;
+  /** The value that the operation makes of `current`, such as the patched record; undefined if the key would be absent. */
+  readonly result: DecodedValue | undefined;
 }
 
 /** A write or batch that the permissions allow. It is accepted or refused as a whole. */

@@ -11,7 +11,16 @@ import { openSession } from '../../client/session/replica-session.js';
 import type { Route } from '../../client/session/route.js';
 import type { AttachmentName, ReadAttachmentReply } from '../../kv/core/messages/attachment.js';
 import type { AttachmentService } from '../attachments/service.js';
-import { checkMethod, HttpError, readBody, sendJson, type WebCall, type WebGrant, type WebRoute } from './http.js';
+import {
+  checkMethod,
+  checkWriteHeaders,
+  HttpError,
+  readBody,
+  sendJson,
+  type WebCall,
+  type WebGrant,
+  type WebRoute,
+} from './http.js';
 import { checkParameters, integerOf, keyOf } from './keys.js';
 import { TRANSFERS_MAX, USER_TRANSFERS_MAX } from './limits.js';
 import type { Validator } from './validation.js';
@@ -40,6 +49,7 @@ export function attachmentsRoute(parts: Parts): WebRoute {
     const encoded = path.length > 1 ? path : `/${encodeURIComponent(query.get('key') ?? '')}`;
     const key = keyOf(encoded, grant, isRead || isQuestion(call) ? 'read' : 'write');
     checkParameters(call, request.method === 'PUT' ? ['key', 'ttlMs'] : ['key', 'hash', 'size']);
+    if (!isRead) checkWriteHeaders(call);
     const own = [...inFlight].filter(({ user }) => user === grant.user).length;
     if (inFlight.size >= TRANSFERS_MAX || own >= USER_TRANSFERS_MAX) {
       throw new BaristaError('ERR_OVERLOADED', 'too many attachments are being transferred');
@@ -59,10 +69,6 @@ export function attachmentsRoute(parts: Parts): WebRoute {
 async function receiveWhole({ all, validate }: Host, call: WebCall, key: string, grant: WebGrant): Promise<void> {
   const { request, response } = call;
   const { 'content-type': type = '', 'content-length': length } = request.headers;
-  const header = ['if-match', 'if-none-match', 'content-encoding', 'content-range'].find(
-    (name) => name in request.headers,
-  );
-  if (header !== undefined) throw new BaristaError('ERR_OPTION', `the header ${header} is not supported`);
   if (Number(length) > ATTACHMENT_BYTES_MAX) {
     throw new HttpError(413, 'ERR_INVALID_VALUE', `an attachment has at most ${ATTACHMENT_BYTES_MAX} bytes`);
   }

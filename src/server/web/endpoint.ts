@@ -3,6 +3,7 @@ import type { Duplex } from 'node:stream';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { quoted } from '../../base/printable.js';
+import type { StateMachine } from '../../base/state-machine.js';
 import type { Clock, Timers } from '../../base/time.js';
 import { LocalRoute } from '../../client/session/local-route.js';
 import type { DeviceCounts } from '../../device/service/ports.js';
@@ -29,6 +30,8 @@ import { validatorOf } from './validation.js';
 /** The parts of a replica that an endpoint serves. */
 export interface WebHost {
   readonly driver: Driver;
+  /** Applies operations, with the replica's merge procedures. */
+  readonly machine: StateMachine<KvOperation, Uint8Array>;
   readonly attachments: AttachmentService;
   /** The replica's calls, without the reserved keys. */
   readonly service: Answering<KvOperation, Uint8Array>;
@@ -51,7 +54,7 @@ const SECURITY_HEADERS = {
 };
 
 const EXPOSED_HEADERS =
-  '*, accept-ranges, allow, barista-holder, content-disposition, content-range, etag, retry-after, www-authenticate';
+  '*, accept-patch, accept-ranges, allow, barista-holder, content-disposition, content-range, etag, retry-after, www-authenticate';
 
 /** Serves devices and the HTTP API under one path prefix, on any HTTP server. */
 export class WebEndpoint {
@@ -71,7 +74,8 @@ export class WebEndpoint {
   private constructor(host: WebHost, options: ServeDevicesOptions, authenticate: Authenticate) {
     const { clock, timers, log } = host;
     const { hookTimeoutMs = HOOK_MS_DEFAULT } = options;
-    const validate = options.validate && validatorOf(options.validate, hookTimeoutMs, host.driver.feeds, clock, log);
+    const validate =
+      options.validate && validatorOf(options.validate, hookTimeoutMs, { feeds: host.driver.feeds, ...host });
     const { origins = [], hosts = [], resend, devicesMax = DEVICES_MAX_DEFAULT } = options;
     this.prefix = `${options.path?.replace(/\/$/, '') ?? ''}/`;
     this.#policy = new OriginPolicy(origins, hosts, !hasAccessRule(options));

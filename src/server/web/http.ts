@@ -79,6 +79,17 @@ export function checkMethod({ request, response }: WebCall, ...methods: readonly
   throw new HttpError(405, 'ERR_UNKNOWN_METHOD', `${request.method} is not allowed here; use ${methods.join(', ')}`);
 }
 
+/**
+ * Throws if a write has a precondition, a range or an encoding. Ignoring it would overwrite what the client meant to
+ * protect, or store a part or compressed bytes as the whole value.
+ */
+export function checkWriteHeaders({ request: { headers } }: WebCall): void {
+  const header = Object.keys(headers).find((name) => /^(?:if(?:-.*)?|range|content-(?:range|encoding))$/.test(name));
+  if (header !== undefined) throw new BaristaError('ERR_OPTION', `the header ${header} is not supported in a write`);
+  if ((headers['transfer-encoding'] ?? 'chunked').toLowerCase() !== 'chunked')
+    throw new BaristaError('ERR_OPTION', 'the only supported transfer-encoding is chunked');
+}
+
 /** Reads a request's body. `holds` is called with the number of bytes so far. Rejects if the client disconnects. */
 export function readBody(request: IncomingMessage, bytesMax: number, holds?: (bytes: number) => void): Promise<Buffer> {
   return new Promise((resolve, reject) => {

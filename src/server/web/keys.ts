@@ -12,8 +12,17 @@ import type { Session } from '../../client/session/session.js';
 import { isUnder } from '../../device/protocol/values.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
-import { checkMethod, HttpError, readBody, type WebCall, type WebGrant, type WebRoute } from './http.js';
+import {
+  checkMethod,
+  checkWriteHeaders,
+  HttpError,
+  readBody,
+  type WebCall,
+  type WebGrant,
+  type WebRoute,
+} from './http.js';
 import { API_BYTES_MAX, API_REQUESTS_MAX, LIST_BYTES, LIST_DEFAULT, LIST_MAX } from './limits.js';
+import { checkApplies, readPatch } from './patch.js';
 import { endResponse } from './unread-body.js';
 import type { Validator } from './validation.js';
 
@@ -23,7 +32,7 @@ type Reply = readonly [
   body: Uint8Array,
 ];
 
-/** The HTTP API: `GET`, `PUT` and `DELETE` of `/keys/KEY` or `/keys?key=KEY`, and `GET /keys?prefix=`. */
+/** The HTTP API: `GET`, `PUT`, `PATCH` and `DELETE` of `/keys/KEY` or `/keys?key=KEY`, and `GET /keys?prefix=`. */
 export function keysRoute(route: Route, validate: Validator | undefined): WebRoute {
   // All requests go to one replica, so session guarantees would add nothing.
   const session = openSession(route, { codec: binary, guarantees: [] });
@@ -33,7 +42,7 @@ export function keysRoute(route: Route, validate: Validator | undefined): WebRou
     const call = withKeyInPath(asked);
     const { request, response, path } = call;
     const isList = path === '' || path === '/';
-    checkMethod(call, 'GET', 'HEAD', ...(isList ? [] : ['PUT', 'DELETE']));
+    checkMethod(call, 'GET', 'HEAD', ...(isList ? [] : ['PUT', 'PATCH', 'DELETE']));
     const grant = await call.grant();
     if (response.destroyed) return;
     if (requests.load.connections >= API_REQUESTS_MAX) {
@@ -42,11 +51,16 @@ export function keysRoute(route: Route, validate: Validator | undefined): WebRou
     const entry = { isIdle: false, evict: () => void request.socket.destroy() };
     requests.add(entry);
     response.once('close', () => requests.remove(entry));
-    if (request.method === 'PUT' || request.method === 'DELETE') {
+    if (request.method !== 'GET' && request.method !== 'HEAD') {
       const key = keyOf(path, grant, 'write');
       const operation = await operationOf(call, (bytes) => requests.holds(entry, bytes));
+      if (operation.kind === 'merge') checkApplies(operation, key, await currentOf(session, key));
       if (validate !== undefined) await promised<void>((done) => validate([{ key, operation }], grant, done));
-      if ((await session.write(key, operation)).kind !== 'accepted') throw behind();
+      const written =
+        operation.kind === 'merge'
+          ? session.merge(key, operation.value, operation.procedure)
+          : session.write(key, operation);
+      if ((await written).kind !== 'accepted') throw behind();
       return endResponse(response.writeHead(204));
     }
     const [type, body] = await (isList ? list(session, call, grant) : get(session, call, grant));
@@ -67,13 +81,12 @@ function withKeyInPath(call: WebCall): WebCall {
 async function operationOf(
   call: WebCall,
   holds: (bytes: number) => void,
-): Promise<Extract<KvOperation, { kind: 'put' | 'delete' }>> {
-  const isPut = call.request.method === 'PUT';
-  checkParameters(call, isPut ? ['ttlMs'] : []);
-  // Ignoring them would overwrite what the client meant to protect, or store compressed bytes.
-  const header = ['if-match', 'if-none-match', 'content-encoding'].find((name) => name in call.request.headers);
-  if (header !== undefined) throw new BaristaError('ERR_OPTION', `the header ${header} is not supported`);
-  if (!isPut) return { kind: 'delete' };
+): Promise<Extract<KvOperation, { kind: 'put' | 'delete' | 'merge' }>> {
+  const { method } = call.request;
+  checkParameters(call, method === 'PUT' ? ['ttlMs'] : method === 'PATCH' ? ['create'] : []);
+  checkWriteHeaders(call);
+  if (method === 'DELETE') return { kind: 'delete' };
+  if (method === 'PATCH') return readPatch(call, holds);
   const ttlMs = integerOf(call, 'ttlMs', TTL_MS_MAX);
   const value = await readBody(call.request, DEFAULT_LIMITS.valueBytesMax, holds);
   return { kind: 'put', value, ...(ttlMs !== undefined && { ttlMs }) };
@@ -82,10 +95,16 @@ async function operationOf(
 async function get(session: Session<Uint8Array>, call: WebCall, grant: WebGrant): Promise<Reply> {
   checkParameters(call, []);
   const key = keyOf(call.path, grant, 'read');
+  const value = await currentOf(session, key);
+  if (value === undefined) throw new HttpError(404, 'ERR_NOT_FOUND', `the key ${quoted(key)} does not exist`);
+  return [textOf(value) === null ? 'application/octet-stream' : 'text/plain; charset=utf-8', value];
+}
+
+async function currentOf(session: Session<Uint8Array>, key: string): Promise<Uint8Array | undefined> {
   const read = await session.get(key);
-  if (read.kind === 'absent') throw new HttpError(404, 'ERR_NOT_FOUND', `the key ${quoted(key)} does not exist`);
+  if (read.kind === 'absent') return undefined;
   if (read.kind !== 'found') throw behind();
-  return [textOf(read.value) === null ? 'application/octet-stream' : 'text/plain; charset=utf-8', read.value];
+  return read.value;
 }
 
 async function list(session: Session<Uint8Array>, call: WebCall, grant: WebGrant): Promise<Reply> {

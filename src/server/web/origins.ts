@@ -31,27 +31,34 @@ export class OriginPolicy {
   refusalOf(request: IncomingMessage): string | null {
     const { headers, socket } = request;
     if (this.#isLocalOnly && !isDirect(request)) {
-      return 'the server has no authentication configured, so it serves only direct connections from its own machine';
+      return 'the server has no authentication configured, so it serves only direct connections from its own machine; configure tokens with --web-jwt-secret-file, or the option jwt or authorize';
     }
     const host = headers.host?.toLowerCase() ?? '';
     const name = HOST.exec(host)?.[1]?.replace(/\.$/, '') ?? '';
     const own = socket.localAddress?.replace(/^::ffff:/, '');
     const isOwn = LOCAL_NAME.test(name) || name === own || name === `[${own}]`;
     if (!isOwn && !this.#hosts.some((pattern) => matches(pattern, name))) {
-      return `the host name ${quoted(host.slice(0, 100))} is not allowed; list it in --web-allow-host or the option hosts`;
+      const how = name === '' ? 'send a valid header Host' : 'list it in --web-allow-host or the option hosts';
+      return `the host name ${quoted((name || host).slice(0, 300))} is not allowed; ${how}`;
     }
-    const origin = headers.origin?.toLowerCase();
-    if (origin === undefined) {
+    if (headers.origin === undefined) {
       // Browsers send no origin for images, scripts and links.
-      return headers['sec-fetch-site'] === 'cross-site' ? 'a page of another site must use CORS' : null;
+      return headers['sec-fetch-site'] === 'cross-site'
+        ? 'a page of another site must use CORS: call fetch, or set the attribute crossorigin'
+        : null;
     }
-    if (origin === `https://${host}` || origin === `http://${host}` || this.#allows(origin)) return null;
-    return `the origin ${quoted(origin.slice(0, 100))} is not allowed; list it in --web-allow-origin or the option origins`;
+    const origin = normalized(headers.origin);
+    const isSame = [`https://${host}`, `http://${host}`].some((it) => normalized(it) === origin);
+    if (isSame || this.#allows(origin)) return null;
+    const how = ORIGIN_PATTERN.test(origin)
+      ? 'list it in --web-allow-origin or the option origins'
+      : 'any file or sandboxed frame may have it, so serve the page from http://localhost, or from an origin in --web-allow-origin';
+    return `the origin ${quoted(origin.slice(0, 300))} is not allowed; ${how}`;
   }
 
   /** True if a page of an allowed origin may read the responses to requests with cookies. `*` is not enough for that. */
   allowsCookies(origin: string): boolean {
-    return this.#origins?.some((pattern) => pattern !== '*' && matches(pattern, origin.toLowerCase())) ?? true;
+    return this.#origins?.some((pattern) => pattern !== '*' && matches(pattern, normalized(origin))) ?? true;
   }
 
   #allows(origin: string): boolean {
@@ -84,12 +91,16 @@ function matches(pattern: string, text: string): boolean {
   );
 }
 
-function originPattern(text: string): string {
-  // Browsers omit the default port.
-  const pattern = text
+/** Browsers omit the default port, but React Native does not. */
+function normalized(origin: string): string {
+  return origin
     .toLowerCase()
     .replace(/\/$/, '')
     .replace(/^(http:.*):80$|^(https:.*):443$/, '$1$2');
+}
+
+function originPattern(text: string): string {
+  const pattern = normalized(text);
   if (ORIGIN_PATTERN.test(pattern)) return pattern;
   throw new BaristaError(
     'ERR_OPTION',

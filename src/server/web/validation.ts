@@ -5,6 +5,7 @@ import { BaristaError, messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { type Done, fail, isRefused, succeed } from '../../base/outcome.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
+import type { StateMachine } from '../../base/state-machine.js';
 import type { Clock } from '../../base/time.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
 import type { Feeds } from '../../kv/feed/feeds.js';
@@ -17,14 +18,29 @@ import type { WebGrant } from './http.js';
 /** Fails with ERR_DENIED to refuse a write, and with another code if it may be sent again. */
 export type Validator = (parts: readonly BatchPart<KvOperation>[], grant: WebGrant, done: Done<void>) => void;
 
+interface Parts {
+  readonly feeds: Feeds;
+  readonly machine: StateMachine<KvOperation, Uint8Array>;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
 /** Adapts a program's hook. One that returns no promise completes at once, so no other write comes between. */
-export function validatorOf(hook: ValidateWrite, timeoutMs: number, feeds: Feeds, clock: Clock, log: Log): Validator {
-  const get = (key: string): DecodedValue | undefined => {
+export function validatorOf(hook: ValidateWrite, timeoutMs: number, { feeds, machine, clock, log }: Parts): Validator {
+  const read = (key: string): Uint8Array | undefined => {
     const state = feeds.core.reader.claimed;
     if (!state.isReadable) throw new Delay('the replica is catching up');
     const found = isReservedKey(key) ? null : state.read(key, state.entryOf(key), clock.now());
     if (found !== null && isRefused(found)) throw new Delay('the replica lacks a merge procedure');
-    return found === null ? undefined : decoded(found.value);
+    return found?.value;
+  };
+  const get = (key: string): DecodedValue | undefined => decoded(read(key));
+  const resultOf = ({ key, operation }: BatchPart<KvOperation>): DecodedValue | undefined => {
+    const folding = machine.begin(machine.isBlind(operation) ? undefined : read(key), null);
+    const readings = machine.reads(operation).map((other) => ({ value: read(other), lacks: null }));
+    // Without `exact`, a patch would round large numbers.
+    folding.apply(operation.kind === 'merge' ? { exact: true, ...operation } : operation, 0, readings);
+    return decoded(folding.value());
   };
   return (parts, { user, claims }, done) => {
     const decided = (verdict: unknown): void => {
@@ -35,7 +51,7 @@ export function validatorOf(hook: ValidateWrite, timeoutMs: number, feeds: Feeds
     const failed = (thrown: unknown): void => done(fail(errorOf(thrown, log)));
     let verdict: unknown;
     try {
-      verdict = hook({ user, claims, changes: parts.map((part) => changeOf(part, get)), get });
+      verdict = hook({ user, claims, changes: parts.map((part) => changeOf(part, get, () => resultOf(part))), get });
     } catch (thrown) {
       return failed(thrown);
     }
@@ -66,13 +82,14 @@ function errorOf(thrown: unknown, log: Log): BaristaError {
 function changeOf(
   { key, operation }: BatchPart<KvOperation>,
   get: (key: string) => DecodedValue | undefined,
+  result: () => DecodedValue | undefined,
 ): ProposedChange {
   const isDismissal = dismissed(operation) !== null;
   const bytes = 'value' in operation ? operation.value : 'bytes' in operation ? operation.bytes : undefined;
   return {
     key,
     kind: isDismissal ? 'dismiss' : operation.kind === 'total' ? 'put' : operation.kind,
-    value: bytes === undefined || isDismissal ? undefined : decoded(bytes),
+    value: isDismissal ? undefined : decoded(bytes),
     by: 'by' in operation ? operation.by : undefined,
     member: 'member' in operation ? operation.member : undefined,
     procedure: 'procedure' in operation && !isDismissal ? operation.procedure : undefined,
@@ -80,11 +97,15 @@ function changeOf(
     get current() {
       return get(key);
     },
+    get result() {
+      return result();
+    },
   };
 }
 
 /** Decodes on demand. The hook gets copies, so it cannot change what is stored. */
-function decoded(bytes: Uint8Array): DecodedValue {
+function decoded(bytes: Uint8Array | undefined): DecodedValue | undefined {
+  if (bytes === undefined) return undefined;
   let json: { readonly value: unknown } | undefined;
   return {
     get bytes() {

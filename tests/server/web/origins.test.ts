@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { dialWith } from '../../../src/device/transport.js';
 import { OriginPolicy } from '../../../src/server/web/origins.js';
-import { call, deviceAt, eventually, socketTo, webReplica } from './site.js';
+import { call, deviceAt, eventually, JWT, socketTo, tokenOf, webReplica } from './site.js';
 
 const allows = (policy, headers, socket = {}) =>
   policy.refusalOf({
@@ -112,4 +112,43 @@ test('a port that other machines can reach needs an access rule', async () => {
   const open = await webReplica({ open: true });
   expect(await open.status()).toMatchObject({ open: true, web: open.web, devices: 0 });
   expect(open.warnings).toEqual([expect.stringContaining('anyone')]);
+});
+
+test.each([
+  ['origins', { origin: 'https://app.example' }],
+  ['origins', { origin: 'http://192.0.2.7:5173' }],
+  ['origins', { origin: 'https://App.example:443' }],
+  ['origins', { origin: 'app://bundle' }],
+  ['hosts', { host: 'sync.example:7080' }],
+  ['hosts', { host: 'Sync.example.' }],
+  ['hosts', { host: '10.0.2.2:7080', origin: 'http://10.0.2.2:7080' }],
+  ['hosts', { host: 'sync.example', origin: 'https://sync.example:443' }],
+  ['hosts', { host: '[2001:db8::1]:7080' }],
+])('a request is served once the option %s lists what the refusal of %j names', async (option, headers) => {
+  const { message } = (await call((await webReplica()).web, '/keys', { headers })).error;
+  expect(message).toContain(`the option ${option}`);
+  const advised = await webReplica({ [option]: [/"(.*)"/.exec(message)[1]] });
+  expect((await call(advised.web, '/keys', { headers })).status).toBe(200);
+});
+
+test.each(['null', 'file://'])(
+  'a page with the origin %s is told where to be served, not to list it',
+  async (origin) => {
+    const replica = await webReplica();
+    const { message } = (await call(replica.web, '/keys', { headers: { origin } })).error;
+    expect(message).not.toContain('list it');
+    const headers = { origin: /serve the page from (\S+),/.exec(message)[1] };
+    expect((await call(replica.web, '/keys', { headers })).status).toBe(200);
+  },
+);
+
+test('a request through a proxy is served once there are tokens, and an image once it uses CORS', async () => {
+  const [plain, headers] = [await webReplica({ origins: ['https://app.example'] }), { 'x-forwarded-for': '192.0.2.1' }];
+  expect((await call(plain.web, '/keys', { headers })).error.message).toContain('the option jwt');
+  const token = await tokenOf({ sub: 'ana' });
+  expect((await call((await webReplica({ jwt: JWT })).web, '/keys?prefix=menu/', { headers, token })).status).toBe(200);
+
+  const image = { 'sec-fetch-site': 'cross-site' };
+  expect((await call(plain.web, '/keys', { headers: image })).error.message).toContain('crossorigin');
+  expect((await call(plain.web, '/keys', { headers: { ...image, origin: 'https://app.example' } })).status).toBe(200);
 });

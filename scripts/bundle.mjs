@@ -51,6 +51,16 @@ if (isDue) {
   await (await import('./bundle-browser.mjs')).bundleBrowser(root, outdir);
   // Pages load the hooks too, so they share no chunk with the modules for Node.js.
   await build({ ...options, platform: 'neutral', entryPoints: { react: 'src/react/library.ts' } });
+  // It takes the class of errors from the `barista/device` that the application has.
+  const device = ({ onResolve }) =>
+    onResolve({ filter: /\/exports\.js$/ }, () => ({ path: 'barista/device', external: true }));
+  await build({
+    ...options,
+    platform: 'neutral',
+    target: 'es2022',
+    entryPoints: { 'react-native': 'src/device/react-native/library.ts' },
+    plugins: [{ name: 'device', setup: device }],
+  });
   // Executables, which find each other by name in this directory.
   await build({
     ...split,

@@ -18,7 +18,7 @@ jobs:
       fail-fast: false
       matrix:
         # The same list as `all_suites` in .ci/nightly.
-        suite: [searches, processes, postgres, mongodb, versions, platforms, languages, mutants, seeds]
+        suite: [searches, processes, postgres, mongodb, versions, platforms, expo, languages, mutants, seeds]
     runs-on: ubuntu-latest
     timeout-minutes: 180
     container:

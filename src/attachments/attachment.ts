@@ -1,5 +1,6 @@
 import { concatBytes } from '../base/byte-codec.js';
 import { BaristaError } from '../base/errors.js';
+import { blobOf } from './blobs.js';
 import { CHUNK_BYTES, Hasher } from './hashing.js';
 import type { AttachmentReference } from './reference.js';
 
@@ -51,6 +52,12 @@ export function attachmentOf(
   return {
     ...reference,
     stream: (options) => {
+      if (typeof ReadableStream !== 'function') {
+        const advice = "Import 'web-streams-polyfill/polyfill' at the top of the entry file, or call bytes().";
+        throw new BaristaError('ERR_OPTION', 'ReadableStream is missing; install the package web-streams-polyfill', {
+          advice,
+        });
+      }
       const pieces = verified(reference, read, discard, options);
       const source = {
         pull: async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
@@ -63,7 +70,7 @@ export function attachmentOf(
       return new ReadableStream(source, { highWaterMark: 0 });
     },
     bytes: async (options) => concatBytes(await all(options)),
-    blob: async (options) => new Blob(await all(options), { type: reference.type }),
+    blob: async (options) => blobOf(await all(options), reference.type),
   };
 }
 

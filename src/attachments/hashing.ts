@@ -1,5 +1,6 @@
 import { concatBytes, isBytes } from '../base/byte-codec.js';
 import { BaristaError } from '../base/errors.js';
+import { bytesOfBlob, isBlob } from './blobs.js';
 import { ATTACHMENT_BYTES_MAX, type Content } from './reference.js';
 import { sha256 } from './sha256.js';
 
@@ -63,12 +64,15 @@ export async function* blocksOf(source: AttachmentSource): AsyncGenerator<Uint8A
 async function* piecesOf(source: AttachmentSource): AsyncGenerator<unknown> {
   if (isBytes(source)) yield source;
   else if (source instanceof ArrayBuffer) yield new Uint8Array(source);
-  else if (source instanceof Blob) {
-    checkSize(source.size);
-    for (let at = 0; at < source.size; at += BLOCK_BYTES) {
-      yield new Uint8Array(await source.slice(at, at + BLOCK_BYTES).arrayBuffer());
+  else if (isBlob(source)) {
+    const { size } = source;
+    checkSize(size);
+    // The `slice` of a library's class may need a global `Blob` that takes bytes.
+    const step = source instanceof Blob ? BLOCK_BYTES : size;
+    for (let at = 0; at < size; at += step) {
+      yield await bytesOfBlob(step >= size ? source : source.slice(at, at + step));
     }
-  } else if (source instanceof ReadableStream) {
+  } else if (typeof ReadableStream === 'function' && source instanceof ReadableStream) {
     // The streams of Safari are not iterable.
     const reader = source.getReader();
     try {

@@ -19,7 +19,7 @@ export interface AttachmentReference extends Content {
 }
 
 /** Every reference starts with these bytes, so that other values are recognized without parsing. */
-const START = /* @__PURE__ */ bytesOf('{"$attachment":"');
+const START = '{"$attachment":"';
 
 /** A media type with optional parameters, in at most 255 characters that are valid in an HTTP header. */
 const MEDIA_TYPE = /^(?=.{3,255}$)[\w!#$&^.+-]+\/[\w!#$&^.+-]+(?: ?;[ -~]*)?$/;
@@ -40,7 +40,7 @@ export function checkedType(type: unknown): string {
 
 /** Decodes a reference; null for any other value. A value with further fields, or an invalid type, still is one. */
 export function referenceIn(value: Uint8Array): AttachmentReference | null {
-  for (let i = 0; i < START.length; i++) if (value[i] !== START[i]) return null;
+  for (let i = 0; i < START.length; i++) if (value[i] !== START.charCodeAt(i)) return null;
   try {
     const { $attachment: hash, size, type } = JSON.parse(textOf(value) ?? '');
     const isTyped = typeof type === 'string' && MEDIA_TYPE.test(type);

@@ -23,5 +23,12 @@ export type * from '../client/session/store.js';
 export type { ValueCodec } from '../client/session/value-codec.js';
 export type * from './api.js';
 export { withAttachments } from './attachments/transfers.js';
-export type { BlobStorage, DeviceStorage, Records, StorageCommit, StoredRecords } from './core/storage.js';
+export type {
+  BlobStorage,
+  DeviceStorage,
+  Records,
+  StorageCommit,
+  StorageOwner,
+  StoredRecords,
+} from './core/storage.js';
 export { checkDeviceStorage } from './storage-conformance.js';

@@ -107,6 +107,8 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
   const registry = new ProgramProcedures(procedures, { info: () => undefined, warn: (_, text) => console.warn(text) });
   for (const procedure of own) registry.register(procedure);
   const storage = options.storage ?? (await platform.openStorage(name, user, options));
+  let opened: Device | undefined;
+  await storage.attachDevice?.({ name, user, reconnect: () => opened?.reconnect() });
   const credentials = new Credentials(token);
   const environment = platform.environment ?? machineEnvironment();
   const blobs = blobPortOf(storage.blobs);
@@ -127,6 +129,7 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
     const parts = { ...environment, core, device, servers, credentials, blobs, budget };
     if (attachments !== undefined) await device.startAttachments((changed) => attachments.start({ ...parts, changed }));
     platform.start(device, name, options);
+    opened = device;
   } catch (thrown) {
     await device.close().catch(() => undefined);
     throw thrown;

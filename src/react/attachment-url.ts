@@ -1,5 +1,5 @@
 import { useMemo, useSyncExternalStore } from 'react';
-import { passiveBlob } from '../attachments/passive-type.js';
+import { passiveBlob, passiveType } from '../attachments/passive-type.js';
 import type { BaristaError } from '../base/errors.js';
 import type { KeyOptions, Live } from '../client/query/api.js';
 import { LOADING } from '../client/query/live-store.js';
@@ -12,7 +12,7 @@ const RETRY_MS_MAX = 30_000;
 
 /**
  * An object URL of an attachment's content, for `src` or `href`; undefined if the key does not exist. It follows the
- * key, and is revoked when the content changes or the component unmounts.
+ * key, and is revoked when the content changes or the component unmounts. In React Native it is a `data:` URL.
  */
 export function useAttachmentUrl(
   attachments: Maybe<DeviceAttachments>,
@@ -31,9 +31,12 @@ export function useAttachmentUrl(
       let timer: ReturnType<typeof setTimeout> | undefined;
       const load = async (pauseMs: number): Promise<void> => {
         try {
-          const blob = await attachments.open(key, reference).blob({ signal });
+          const attachment = attachments.open(key, reference);
+          const content = await (isReactNative() ? attachment.bytes({ signal }) : attachment.blob({ signal }));
           if (signal.aborted) return;
-          state = { data: URL.createObjectURL(passiveBlob(blob)), loading: false, error: null, complete: true };
+          const data =
+            content instanceof Blob ? URL.createObjectURL(passiveBlob(content)) : dataUrlOf(content, reference.type);
+          state = { data, loading: false, error: null, complete: true };
         } catch (error) {
           if (signal.aborted) return;
           state = { data: undefined, loading: false, error: error as BaristaError, complete: false };
@@ -45,7 +48,7 @@ export function useAttachmentUrl(
       return () => {
         aborter.abort();
         clearTimeout(timer);
-        if (state.data !== undefined) URL.revokeObjectURL(state.data);
+        if (state.data?.startsWith('data:') === false) URL.revokeObjectURL(state.data);
         state = LOADING;
       };
     };
@@ -53,4 +56,15 @@ export function useAttachmentUrl(
   }, [identityOf(attachments?.references), key, reference?.hash, reference?.type]);
   const url = useSyncExternalStore(store.subscribe, store.current, () => LOADING);
   return reference === undefined ? (live as Live<undefined>) : url;
+}
+
+/** An `Image` cannot show an object URL on Android without a provider in the application's manifest. */
+function isReactNative(): boolean {
+  return (globalThis as { readonly navigator?: { readonly product?: string } }).navigator?.product === 'ReactNative';
+}
+
+function dataUrlOf(bytes: Uint8Array, type: string): string {
+  let text = '';
+  for (let at = 0; at < bytes.length; at += 8_192) text += String.fromCharCode(...bytes.subarray(at, at + 8_192));
+  return `data:${passiveType(type).replace(' ', '')};base64,${btoa(text)}`;
 }

@@ -9,22 +9,30 @@ export interface Writable<V> extends Queryable<V, unknown> {
   merge(key: string, value: never, options: { readonly create: boolean }): Promise<unknown>;
 }
 
-type NamesOf<V, T> = { [Name in keyof V & string]: V[Name] extends T ? Name : never }[keyof V & string];
+/** The declared properties of these types. An index signature, as in a loose schema, must not hide them. */
+type NamesOf<V, T> = keyof { [Name in keyof V as V[Name] extends T ? Name : never]: true } & string;
+
+/** Any name, if the type allows other properties and declares none that could be bound. */
+type OtherNames<V> = string extends V
+  ? string
+  : [NamesOf<V, Maybe<string | number>>, string] extends [never, keyof V]
+    ? string
+    : never;
 
 export interface FieldOptions<V> extends KeyOptions {
   /** The property of a JSON object that holds the text or number. Without it, that is the whole value. */
-  readonly field: NamesOf<V, Maybe<string>> | NamesOf<V, number> | (string extends V ? string : never);
+  readonly field: NamesOf<V, Maybe<string>> | NamesOf<V, number> | OtherNames<V>;
 }
 
 /** The options for a number that may be absent, so that the stored value does not show its type. */
 export interface NumberFieldOptions<V> extends KeyOptions {
-  readonly field: NamesOf<V, Maybe<number>> | (string extends V ? string : never);
+  readonly field: NamesOf<V, Maybe<number>> | OtherNames<V>;
   readonly type: 'number';
 }
 
 /** A text or number that is bound to a key. */
 export interface Field {
-  /** The properties of an `input`, `textarea` or `select`. It is read-only while the stored text is unknown. */
+  /** The properties of an `input`, `textarea`, `select` or `TextInput`. It is read-only while the stored text is unknown. */
   readonly props: {
     readonly value: string;
     readonly readOnly: boolean;
@@ -32,7 +40,8 @@ export interface Field {
       event:
         | string
         | number
-        | { readonly target: { readonly value: string; readonly validity?: { readonly badInput: boolean } } },
+        | { readonly target: { readonly value: string; readonly validity?: { readonly badInput: boolean } } }
+        | { readonly nativeEvent: { readonly text: string } },
     ) => void;
     readonly onBlur: () => void;
     readonly onCompositionStart: () => void;
@@ -100,7 +109,7 @@ export function useField(
 
   const onChange: Field['props']['onChange'] = (event) => {
     if (readOnly || collection == null || key == null) return;
-    const target = typeof event === 'object' ? event.target : { value: String(event) };
+    const target = inputOf(event);
     const edit = { binding, text: target.value };
     const end = (more: Partial<Draft>): void =>
       setDraft((current) => (current === edit ? { ...edit, ...more } : current));
@@ -150,4 +159,17 @@ export function useField(
     onCompositionEnd: noting({ isComposing: false }),
   };
   return { props, loading, error: draft?.error ?? error };
+}
+
+type Change = Parameters<Field['props']['onChange']>[0];
+type Input = Extract<Change, { readonly target: unknown }>['target'];
+
+function inputOf(change: Change): Input {
+  if (typeof change !== 'object') return { value: String(change) };
+  // In React Native, the target is a handle without the text.
+  const { nativeEvent, target } = change as {
+    readonly nativeEvent?: { readonly text?: unknown };
+    readonly target: Input;
+  };
+  return typeof nativeEvent?.text === 'string' ? { value: nativeEvent.text } : target;
 }

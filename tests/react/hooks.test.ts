@@ -4,7 +4,15 @@ import { renderToString } from 'react-dom/server';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { json } from '../../src/client/session/json-codec.js';
-import { useField, useKey, useProblems, useQuery, useScan, useStatus } from '../../src/react/library.js';
+import {
+  useAttachmentUrl,
+  useField,
+  useKey,
+  useProblems,
+  useQuery,
+  useScan,
+  useStatus,
+} from '../../src/react/library.js';
 import { keysOf, STORES } from '../client/query/stores.js';
 import { World } from '../device/world.js';
 
@@ -159,6 +167,16 @@ describe.each(Object.entries(STORES))('useField on %s', (_, open) => {
     expect([field().props.value, field().error, await stored()]).toEqual([typed, null, result]);
   });
 
+  test.each([
+    ['a text', z.string(), 'tea', 'oat', 'oat'],
+    ['an empty text', z.string(), 'tea', '', ''],
+    ['a number', z.number(), 1, '2.5', 2.5],
+  ])('the event of a TextInput carries %s', async (_, schema, first, text, result) => {
+    const { field, stored, enter } = await bound(schema, first);
+    await enter({ target: { _nativeTag: 7 }, nativeEvent: { text, target: 7, eventCount: 1 } });
+    expect([field().props.value, field().error, await stored()]).toEqual([text, null, result]);
+  });
+
   test('a text that is not a number is kept with an error, and an empty one removes the number', async () => {
     const { field, stored, enter, settle } = await bound(undefined, 7);
     for (const event of ['-', '1e', '1,5', { target: { value: '', validity: { badInput: true } } }]) {
@@ -236,4 +254,17 @@ test('the status and the problems of a device are followed', async () => {
 
 test('a server renders the loading state, without a device', () => {
   expect(renderToString(h(Page))).toBe('true true connecting 0');
+});
+
+test.each([
+  ['image/png', 'data:image/png;base64,/wDA'],
+  ['text/html', 'data:application/octet-stream;base64,/wDA'],
+])('in React Native, the URL of an attachment of the type %s holds its bytes', async (type, url) => {
+  const { store } = await filled(Object.values(STORES)[0]);
+  const references = store.collection('photo/', json());
+  await references.put('1', { hash: 'h', size: 3, type });
+  const photos = { references, open: () => ({ bytes: async () => Uint8Array.of(0xff, 0, 0xc0) }) };
+  const { shows } = mount(() => useAttachmentUrl(photos, '1').data);
+  vi.stubGlobal('navigator', { product: 'ReactNative' });
+  await shows(url);
 });

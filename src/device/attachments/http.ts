@@ -1,4 +1,5 @@
 import { Pace } from '../../attachments/pace.js';
+import { BYTES_TYPE } from '../../attachments/passive-type.js';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { onAbort } from '../../client/on-abort.js';
 import { type Credential, type Credentials, fetchWithCookies } from '../credentials.js';
@@ -50,8 +51,9 @@ export class ContentHttp {
 
   /** Sends as much of `bytes` as suits the link. Without bytes, it asks how much the server has. */
   async upload(server: string, held: Held, offset: number, bytes: Uint8Array | null): Promise<Receipt> {
-    const send = (body: Uint8Array): Promise<Reply> =>
-      this.#send(server, held, { method: 'PATCH', headers: { 'upload-offset': `${offset}` }, body }, {});
+    // On Android, React Native sends no body that lacks a type.
+    const headers = { 'content-type': BYTES_TYPE, 'upload-offset': `${offset}` };
+    const send = (body: Uint8Array): Promise<Reply> => this.#send(server, held, { method: 'PATCH', headers, body }, {});
     // The server may ask its peers before it answers a question, which says nothing about the link.
     const reply = await (bytes === null
       ? send(new Uint8Array())
@@ -128,10 +130,10 @@ export class ContentHttp {
       return second;
     };
     try {
-      for (const other of signals) other?.throwIfAborted();
+      for (const other of signals) if (other?.aborted) throw reasonOf(other);
       // The token function does not heed the signal.
       return await new Promise((resolve, reject) => {
-        signal.addEventListener('abort', () => reject(signal.reason));
+        signal.addEventListener('abort', () => reject(reasonOf(signal)));
         exchange().then(resolve, reject);
       });
     } catch (cause) {
@@ -143,6 +145,11 @@ export class ContentHttp {
       for (const stop of stops) stop();
     }
   }
+}
+
+/** The signals of React Native may have neither `reason` nor `throwIfAborted`. */
+function reasonOf(signal: AbortSignal): unknown {
+  return signal.reason ?? new Error('the request was aborted');
 }
 
 function bodyOf(server: string, reply: Reply, length: number): Uint8Array {

@@ -1,3 +1,4 @@
+import { isBlob } from '../../attachments/blobs.js';
 import { type AttachmentSource, BLOCK_BYTES, blocksOf, Hasher, hexOf } from '../../attachments/hashing.js';
 import { type AttachmentReference, checkedType, REFERENCES } from '../../attachments/reference.js';
 import { textOf } from '../../base/byte-codec.js';
@@ -239,7 +240,7 @@ class Transfers implements AttachmentModule {
   async #store(key: string, source: AttachmentSource, options: DevicePutOptions, isPut: boolean): Promise<Held> {
     const contents = this.#contents;
     const { core } = this.#parts;
-    const type = checkedType(options.type ?? (source instanceof Blob ? source.type : undefined));
+    const type = checkedType(options.type ?? (isBlob(source) ? source.type : undefined));
     const id = hexOf(crypto.getRandomValues(new Uint8Array(12)));
     let held: Held = { id, key, hash: '', size: 0, type, at: Date.now(), stage: 'storing', isPut };
     const hasher = new Hasher();

@@ -18,7 +18,10 @@ export function openDevice(options: DeviceOptions): Promise<Device> {
   let opened: { readonly device: OpenDevice; readonly tab: Tab } | null = null;
   const openStorage = async (name: string, user: string): Promise<IndexedDbStorage> => {
     if (!('indexedDB' in globalThis)) {
-      throw new BaristaError('ERR_OPTION', 'this platform has no IndexedDB, so openDevice needs the option storage');
+      const advice = 'In React Native, pass sqliteStorage(database) of barista/react-native.';
+      throw new BaristaError('ERR_OPTION', 'this platform has no IndexedDB, so openDevice needs the option storage', {
+        advice,
+      });
     }
     return new IndexedDbStorage(databaseOf(name, user), {
       lost: () => opened?.tab.reload(),

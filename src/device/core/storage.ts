@@ -25,6 +25,14 @@ export interface StorageCommit {
   readonly isDurable?: boolean;
 }
 
+/** The device that opens a storage. */
+export interface StorageOwner {
+  readonly name: string;
+  readonly user: string;
+  /** Makes the device sync at once, unless it is paused. Call it when the platform resumes the application. */
+  reconnect(): void;
+}
+
 /**
  * Stores the data of one device and user: an outbox, a journal and pages, all of strings. Several instances may share
  * the data. Each method is one transaction, and none needs to read before it writes. Methods reject with a
@@ -33,6 +41,8 @@ export interface StorageCommit {
 export interface DeviceStorage {
   /** Holds stored indexes and the content of attachments. Without it, a device can read attachments from a server, but not put them. */
   readonly blobs?: BlobStorage;
+  /** `openDevice` calls it before any other method. If it rejects, so does `openDevice`, without calling `close`. */
+  attachDevice?(owner: StorageOwner): Promise<void>;
   /**
    * Adds a record to the outbox, and resolves to its number once it would survive a power failure. Numbers start at 1,
    * grow in the order of the calls, and are never reused. If the call rejects, the record is not stored.

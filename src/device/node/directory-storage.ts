@@ -6,25 +6,10 @@ import { DatabaseSync } from '@photostructure/sqlite';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { type DirectoryLock, lockDirectory } from '../../disk/node/directory-lock.js';
 import { fileFailure } from '../../disk/node/file-failure.js';
-import type { BlobStorage, DeviceStorage, Records, StorageCommit, StoredRecords } from '../core/storage.js';
+import type { BlobStorage, DeviceStorage, StorageCommit, StoredRecords } from '../core/storage.js';
+import * as sql from '../sql.js';
 
 const FILE = 'device.sqlite';
-
-/** On macOS a flush reaches the medium only with `fullfsync`. Other systems ignore these two settings. */
-const SCHEMA = `
-  PRAGMA fullfsync = ON;
-  PRAGMA checkpoint_fullfsync = ON;
-  PRAGMA device.auto_vacuum = FULL;
-  PRAGMA device.journal_mode = WAL;
-  PRAGMA device.journal_size_limit = 4194304;
-  PRAGMA device.secure_delete = ON;
-  CREATE TABLE IF NOT EXISTS device.outbox (number INTEGER PRIMARY KEY AUTOINCREMENT, text TEXT NOT NULL);
-  CREATE TABLE IF NOT EXISTS device.journal (number INTEGER PRIMARY KEY, text TEXT NOT NULL);
-  CREATE TABLE IF NOT EXISTS device.pages (id TEXT PRIMARY KEY, text TEXT NOT NULL);
-  CREATE TABLE IF NOT EXISTS device.blobs (name TEXT PRIMARY KEY, bytes BLOB NOT NULL);
-`;
-
-const UNDER = 'name >= ? AND name < ?';
 
 type Database = InstanceType<typeof DatabaseSync>;
 type Statement = ReturnType<Database['prepare']>;
@@ -48,7 +33,9 @@ export function directoryOf(dataDir: string, name: string, user: string): string
 export function openDatabase(file: string): Database {
   const database = new DatabaseSync(':memory:');
   try {
-    database.exec(`ATTACH '${file.replaceAll("'", "''")}' AS device; ${SCHEMA}`);
+    database.exec(
+      `ATTACH '${file.replaceAll("'", "''")}' AS device; ${sql.settingsOf('device')} ${sql.tablesOf('device')}`,
+    );
     return database;
   } catch (thrown) {
     database.close();
@@ -69,19 +56,14 @@ export class DirectoryStorage implements DeviceStorage {
 
   readonly blobs: BlobStorage = {
     put: async (name, bytes, isDurable) => {
-      const put = () => this.#prepared('INSERT OR REPLACE INTO blobs VALUES (?, ?)').run(name, bytes);
-      this.#transaction(isDurable ? 'FULL' : 'NORMAL', put);
+      this.#transaction(isDurable, () => this.#run([sql.PUT_BLOB, name, bytes]));
       // A long attachment must not keep the event loop from other writes.
       await yieldTurn();
     },
-    list: async (prefix) => {
-      const list = () => this.#prepared(`SELECT bytes FROM blobs WHERE ${UNDER}`).all(prefix, `${prefix}\x7f`);
-      return this.#guarded(list).map((row) => row['bytes'] as Uint8Array);
-    },
+    list: async (prefix) =>
+      this.#guarded(() => this.#all(sql.listBlobs(prefix))).map((row) => row['bytes'] as Uint8Array),
     delete: async (prefix) => {
-      this.#transaction('NORMAL', () =>
-        this.#prepared(`DELETE FROM blobs WHERE ${UNDER}`).run(prefix, `${prefix}\x7f`),
-      );
+      this.#transaction(false, () => this.#run(sql.deleteBlobs(prefix)));
     },
   };
 
@@ -110,33 +92,27 @@ export class DirectoryStorage implements DeviceStorage {
   }
 
   async load(outboxAfter: number, journalAfter: number): Promise<StoredRecords> {
-    const after = (table: string, number: number): Records =>
-      this.#prepared(`SELECT number, text FROM ${table} WHERE number > ? ORDER BY number`)
-        .all(number)
-        .map((row) => [row['number'] as number, row['text'] as string]);
-    return this.#guarded(() => ({ outbox: after('outbox', outboxAfter), journal: after('journal', journalAfter) }));
+    return this.#guarded(() => ({
+      outbox: sql.recordsOf(this.#all(sql.readAfter('outbox', outboxAfter))),
+      journal: sql.recordsOf(this.#all(sql.readAfter('journal', journalAfter))),
+    }));
   }
 
   async pages(ids: readonly string[]): Promise<readonly (string | undefined)[]> {
-    const textOf = (id: string) => this.#prepared('SELECT text FROM pages WHERE id = ?').get(id)?.['text'];
+    const textOf = (id: string) => this.#prepared(sql.READ_PAGE).get(id)?.['text'];
     return this.#guarded(() => ids.map((id) => textOf(id) as string | undefined));
   }
 
   async commit(commit: StorageCommit): Promise<boolean> {
-    const { sequence, entry, pages, dropPages, journalBefore, outboxUpTo, isDurable } = commit;
-    const isCommitted = this.#transaction(isDurable === true ? 'FULL' : 'NORMAL', () => {
-      if (this.#prepared('INSERT OR IGNORE INTO journal VALUES (?, ?)').run(sequence, entry).changes === 0)
-        return false;
-      for (const [id, text] of pages) this.#prepared('INSERT INTO pages VALUES (?, ?)').run(id, text);
-      for (const id of dropPages) this.#prepared('DELETE FROM pages WHERE id = ?').run(id);
-      this.#prepared('DELETE FROM journal WHERE number < ?').run(journalBefore);
-      this.#prepared('DELETE FROM outbox WHERE number <= ?').run(outboxUpTo);
+    const { sequence, entry, journalBefore, isDurable = false } = commit;
+    const isCommitted = this.#transaction(isDurable, () => {
+      if (this.#run([sql.ADD_ENTRY, sequence, entry]).changes === 0) return false;
+      for (const call of sql.changesOf(commit)) this.#run(call);
       return true;
     });
     if (isCommitted && journalBefore > this.#journalBefore) {
       this.#journalBefore = journalBefore;
-      // The log still has the deleted keys, which may be those of a revoked prefix.
-      this.#tryExec('PRAGMA device.wal_checkpoint(TRUNCATE)');
+      this.#tryExec(sql.checkpointOf('device'));
     }
     return isCommitted;
   }
@@ -159,9 +135,9 @@ export class DirectoryStorage implements DeviceStorage {
     this.#lock.release();
   }
 
-  #tryExec(sql: string): void {
+  #tryExec(source: string): void {
     try {
-      this.#database.exec(sql);
+      this.#database.exec(source);
     } catch {
       // On a full disk the log stays, and is still valid.
     }
@@ -172,17 +148,17 @@ export class DirectoryStorage implements DeviceStorage {
     if (appends.length === 0) return;
     this.#appends = [];
     try {
-      const insert = ({ record }: Append) => this.#prepared('INSERT INTO outbox (text) VALUES (?)').run(record);
-      const results = this.#transaction('FULL', () => appends.map(insert));
+      const insert = ({ record }: Append) => this.#run([sql.APPEND, record]);
+      const results = this.#transaction(true, () => appends.map(insert));
       for (const [i, { resolve }] of appends.entries()) resolve(Number(results[i]?.lastInsertRowid));
     } catch (error) {
       for (const { reject } of appends) reject(error);
     }
   }
 
-  #transaction<T>(synchronous: 'FULL' | 'NORMAL', run: () => T): T {
+  #transaction<T>(isDurable: boolean, run: () => T): T {
     return this.#guarded(() => {
-      this.#database.exec(`PRAGMA device.synchronous = ${synchronous}; BEGIN IMMEDIATE`);
+      this.#database.exec(sql.beginOf('device', isDurable));
       try {
         const result = run();
         this.#database.exec('COMMIT');
@@ -202,15 +178,23 @@ export class DirectoryStorage implements DeviceStorage {
     }
   }
 
-  #prepared(sql: string): Statement {
-    const statement = this.#statements.get(sql) ?? this.#database.prepare(sql);
-    this.#statements.set(sql, statement);
+  #run([source, ...parameters]: sql.SqlCall): ReturnType<Statement['run']> {
+    return this.#prepared(source).run(...parameters);
+  }
+
+  #all([source, ...parameters]: sql.SqlCall): ReturnType<Statement['all']> {
+    return this.#prepared(source).all(...parameters);
+  }
+
+  #prepared(source: string): Statement {
+    const statement = this.#statements.get(source) ?? this.#database.prepare(source);
+    this.#statements.set(source, statement);
     return statement;
   }
 
   #failure(cause: unknown): BaristaError {
     const message = `cannot use ${join(this.#directory, FILE)}: ${messageOf(cause)}`;
-    if (!/malformed|not a database/.test(message)) {
+    if (!sql.isUnreadable(message)) {
       return BaristaError.of('ERR_STORAGE', message, { cause, advice: 'Check the free space and the permissions.' });
     }
     const advice = 'Move the directory aside. The device then downloads its keys again, without its pending writes.';

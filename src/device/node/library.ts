@@ -13,7 +13,8 @@ const NODE: Platform = {
     if (typeof dataDir === 'string' && dataDir !== '') {
       // A framework also evaluates a page's imports on its server, which may be deployed without native addons.
       const { DirectoryStorage, directoryOf } = await import('./directory-storage.js').catch((cause: unknown) => {
-        const advice = 'Deploy the package @photostructure/sqlite with its directory prebuilds, and do not bundle it.';
+        const advice =
+          'If you bundle the program, mark barista as external. Deploy the package @photostructure/sqlite with its directory prebuilds.';
         throw new BaristaError('ERR_STORAGE', `cannot load SQLite for dataDir: ${messageOf(cause)}`, { cause, advice });
       });
       return new DirectoryStorage(directoryOf(dataDir, name, user));

@@ -1,0 +1,6 @@
+/** The part of React Native that the library uses. scripts/try-expo.mjs runs it against the real module. */
+declare module 'react-native' {
+  export const AppState: {
+    addEventListener(type: 'change', listener: (state: string) => unknown): { remove(): void };
+  };
+}

@@ -1,0 +1,74 @@
+/* The tables and statements of the storages in SQLite: those for Node.js and for React Native. */
+import type { Records, StorageCommit } from './core/storage.js';
+
+export type SqlValue = string | number | Uint8Array;
+export type SqlCall = readonly [sql: string, ...parameters: SqlValue[]];
+
+export const TABLES = ['outbox', 'journal', 'pages', 'blobs'] as const;
+
+/** On Apple's systems a flush reaches the medium only with `fullfsync`. Other systems ignore these two settings. */
+export function settingsOf(schema: string): string {
+  return `
+    PRAGMA fullfsync = ON;
+    PRAGMA checkpoint_fullfsync = ON;
+    PRAGMA ${schema}.auto_vacuum = FULL;
+    PRAGMA ${schema}.journal_mode = WAL;
+    PRAGMA ${schema}.journal_size_limit = 4194304;
+    PRAGMA ${schema}.secure_delete = ON;`;
+}
+
+export function tablesOf(schema: string): string {
+  return `
+    CREATE TABLE IF NOT EXISTS ${schema}.outbox (number INTEGER PRIMARY KEY AUTOINCREMENT, text TEXT NOT NULL);
+    CREATE TABLE IF NOT EXISTS ${schema}.journal (number INTEGER PRIMARY KEY, text TEXT NOT NULL);
+    CREATE TABLE IF NOT EXISTS ${schema}.pages (id TEXT PRIMARY KEY, text TEXT NOT NULL);
+    CREATE TABLE IF NOT EXISTS ${schema}.blobs (name TEXT PRIMARY KEY, bytes BLOB NOT NULL);`;
+}
+
+/** Begins a transaction that writes. Only a durable one flushes the log when it commits. */
+export function beginOf(schema: string, isDurable: boolean): string {
+  return `PRAGMA ${schema}.synchronous = ${isDurable ? 'FULL' : 'NORMAL'}; BEGIN IMMEDIATE`;
+}
+
+/** Empties the log, which still has deleted keys. They may be those of a revoked prefix. */
+export function checkpointOf(schema: string): string {
+  return `PRAGMA ${schema}.wal_checkpoint(TRUNCATE)`;
+}
+
+export const APPEND = 'INSERT INTO outbox (text) VALUES (?)';
+export const READ_PAGE = 'SELECT text FROM pages WHERE id = ?';
+/** It changes no row if the number is taken. */
+export const ADD_ENTRY = 'INSERT OR IGNORE INTO journal VALUES (?, ?)';
+/** A driver may bind empty bytes as NULL. */
+export const PUT_BLOB = "INSERT OR REPLACE INTO blobs VALUES (?, coalesce(?, x''))";
+
+export function readAfter(table: 'outbox' | 'journal', number: number): SqlCall {
+  return [`SELECT number, text FROM ${table} WHERE number > ? ORDER BY number`, number];
+}
+
+export function recordsOf(rows: readonly unknown[]): Records {
+  return (rows as readonly { number: number; text: string }[]).map(({ number, text }) => [number, text]);
+}
+
+export function listBlobs(prefix: string): SqlCall {
+  return ['SELECT bytes FROM blobs WHERE name >= ? AND name < ?', prefix, `${prefix}\x7f`];
+}
+
+export function deleteBlobs(prefix: string): SqlCall {
+  return ['DELETE FROM blobs WHERE name >= ? AND name < ?', prefix, `${prefix}\x7f`];
+}
+
+/** The statements of a commit that follow `ADD_ENTRY`. */
+export function changesOf({ pages, dropPages, journalBefore, outboxUpTo }: StorageCommit): readonly SqlCall[] {
+  return [
+    ...pages.map((page): SqlCall => ['INSERT INTO pages VALUES (?, ?)', ...page]),
+    ...dropPages.map((id): SqlCall => ['DELETE FROM pages WHERE id = ?', id]),
+    ['DELETE FROM journal WHERE number < ?', journalBefore],
+    ['DELETE FROM outbox WHERE number <= ?', outboxUpTo],
+  ];
+}
+
+/** True if a message of SQLite says that the file cannot be read. */
+export function isUnreadable(message: string): boolean {
+  return /malformed|not a database/.test(message);
+}

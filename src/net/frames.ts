@@ -26,8 +26,19 @@ const PREFIX_BYTES = 4;
 const HEAD_BYTES = 512;
 /** The first two bytes of a TLS handshake and of a TLS alert, which look like a frame of about 350 MB. */
 const TLS_RECORDS: readonly number[] = [0x1603, 0x1503];
+/** The first two bytes of a message in Thrift's binary protocol, and the first in its compact protocol. */
+const BINARY_PROTOCOL = 0x8001;
+const COMPACT_PROTOCOL = 0x82;
+const STACK = 'use the framed transport (TFramedTransport), with TBinaryProtocol inside TMultiplexedProtocol';
 const CAPACITY_MIN = 4 * 1024;
 const CAPACITY_KEPT_MAX = 64 * 1024;
+
+/** The peer has sent a message without a frame, as the buffered transport of Thrift's tutorial does. */
+export class UnframedError extends BaristaError {
+  constructor() {
+    super('ERR_PROTOCOL', `the message has no frame: ${STACK}`);
+  }
+}
 
 /**
  * Splits a byte stream into frames. A frame that arrived in one chunk is read in place. Any other is reassembled in a
@@ -76,13 +87,13 @@ export class FrameSplitter {
 
   /**
    * Points the reader at the next whole frame. False if there is none yet. Throws if the length is invalid. If the
-   * frame is too large, the reader then points at the part of its beginning that has arrived.
+   * frame is too large or missing, the reader then points at the part of its beginning that has arrived.
    */
   next(reader: BinaryReader): boolean {
     if (this.#partialBytes > 0) return this.#completePartial(reader);
     const available = this.#end - this.#at;
     if (available >= PREFIX_BYTES) {
-      const frameBytes = this.#lengthAt(this.#chunk, this.#at);
+      const frameBytes = this.#lengthAt(this.#chunk, this.#at, this.#end, reader);
       if (frameBytes > this.#frameBytesMax) {
         reader.reset(this.#chunk, this.#at + PREFIX_BYTES, this.#end);
         throw this.#tooLarge(frameBytes);
@@ -102,7 +113,7 @@ export class FrameSplitter {
   #completePartial(reader: BinaryReader): boolean {
     if (this.#partialBytes < PREFIX_BYTES) this.#gather(PREFIX_BYTES - this.#partialBytes);
     if (this.#partialBytes < PREFIX_BYTES) return false;
-    const frameBytes = this.#lengthAt(this.#partial, 0);
+    const frameBytes = this.#lengthAt(this.#partial, 0, this.#partialBytes, reader);
     if (frameBytes > this.#frameBytesMax) {
       this.#gather(HEAD_BYTES);
       reader.reset(this.#partial, PREFIX_BYTES, this.#partialBytes);
@@ -134,10 +145,14 @@ export class FrameSplitter {
     if (this.#at === this.#end) this.#chunk = EMPTY;
   }
 
-  #lengthAt(bytes: Buffer, at: number): number {
+  #lengthAt(bytes: Buffer, at: number, end: number, reader: BinaryReader): number {
     const length = bytes.readInt32BE(at);
-    if (length < 0) throw new BaristaError('ERR_PROTOCOL', `invalid frame length ${length}`);
-    return length;
+    if (length >= 0) return length;
+    if (length >>> 24 === COMPACT_PROTOCOL)
+      throw new BaristaError('ERR_PROTOCOL', `the message is in the compact protocol: ${STACK}`);
+    if (length >>> 16 !== BINARY_PROTOCOL) throw new BaristaError('ERR_PROTOCOL', `invalid frame length ${length}`);
+    reader.reset(bytes, at, end);
+    throw new UnframedError();
   }
 
   #tooLarge(bytes: number): BaristaError {
@@ -218,6 +233,12 @@ export class Outbound {
     }
     // If nothing is queued, the kernel has copied everything, and the memory is free for the next frames.
     this.writer.release(!isCopied && socket.writableLength > 0);
+  }
+
+  /** Sends the only frame in the writer without its prefix, for a peer that reads no frames. */
+  finishUnframed(): void {
+    if (this.#socket?.writable === true) this.#socket.write(Buffer.from(this.writer.frames().subarray(PREFIX_BYTES)));
+    this.writer.release(false);
   }
 
   /** True if a write is still in progress, and there is little to add. */

@@ -55,7 +55,8 @@ export class MessageHeader {
   /** Reads the next header into this object, which is reused to avoid an allocation per message. */
   read(reader: BinaryReader): void {
     const word = reader.i32();
-    if (word >>> 16 !== VERSION_1) throw malformed('missing binary protocol version');
+    if (word >>> 16 !== VERSION_1)
+      throw malformed('missing binary protocol version: use TBinaryProtocol, with strict writes');
     this.type = word & 0xff;
     this.flags = (word >>> 8) & 0xff;
     this.#nameLength = reader.length();

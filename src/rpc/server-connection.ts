@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { BaristaError, toBaristaError } from '../base/errors.js';
+import { BaristaError, isError, toBaristaError } from '../base/errors.js';
 import type { Log } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, type Outcome } from '../base/outcome.js';
@@ -10,7 +10,7 @@ import type { KvOperation } from '../kv/machine/kv.js';
 import { type CompressReplies, isLoopback } from '../net/compression.js';
 import type { ConnectionTable, TableEntry } from '../net/connection-table.js';
 import { FieldError, malformed } from '../net/field-error.js';
-import { FrameSplitter, Outbound, StallTimer } from '../net/frames.js';
+import { FrameSplitter, Outbound, StallTimer, UnframedError } from '../net/frames.js';
 import {
   BATCH_BYTES_MAX,
   EARLY_FLUSH_FRAMES,
@@ -194,8 +194,7 @@ export class ServerConnection implements Replier, TableEntry {
   }
 
   reportBug(message: string, thrown: unknown): void {
-    const fields =
-      thrown === undefined ? {} : { error: thrown instanceof Error ? (thrown.stack ?? '') : String(thrown) };
+    const fields = thrown === undefined ? {} : { error: isError(thrown) ? (thrown.stack ?? '') : String(thrown) };
     this.#settings.log.warn({ ...fields, code: toBaristaError(thrown).code }, message);
   }
 
@@ -388,7 +387,9 @@ export class ServerConnection implements Replier, TableEntry {
       method.serve(reader, header.sequenceId, this);
       return;
     }
-    const error = new BaristaError('ERR_UNKNOWN_METHOD', `unknown method "${header.nameIn(reader)}"`);
+    const name = header.nameIn(reader);
+    const hint = name.includes(':') ? '' : ': name its service with TMultiplexedProtocol, such as "KeyValue"';
+    const error = new BaristaError('ERR_UNKNOWN_METHOD', `unknown method "${name}"${hint}`);
     this.#writeException(header.methodIn(reader), header.sequenceId, error);
   }
 
@@ -411,12 +412,14 @@ export class ServerConnection implements Replier, TableEntry {
     const peer = this.#socket.remoteAddress ?? null;
     this.#settings.refusals.warn({ code: error.code, peer }, `rejected a client: ${error.message}`);
     const header = this.#header;
+    this.#outbound.finish();
     this.#writeException(
       isNamed ? header.methodIn(this.#reader) : new Uint8Array(),
       isNamed ? header.sequenceId : 0,
       error,
     );
-    this.#outbound.finish();
+    if (error instanceof UnframedError) this.#outbound.finishUnframed();
+    else this.#outbound.finish();
     this.#end();
   }
 

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { BaristaError } from '../base/errors.js';
+import { BaristaError, messageOf } from '../base/errors.js';
 import type { ReplicaId } from '../base/ids.js';
 import type { Log } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
@@ -97,7 +97,11 @@ async function dataOnDisk(
   metrics: Metrics | undefined,
 ): Promise<Data> {
   // Replicas in memory do not load these modules.
-  const { DataDirectory } = await import('../kv/storage/node/data-directory.js');
+  const { DataDirectory } = await import('../kv/storage/node/data-directory.js').catch((cause: unknown) => {
+    const advice =
+      'If you bundle the program, mark barista as external. Otherwise install the package again on this machine.';
+    throw new BaristaError('ERR_STORAGE', `cannot load LMDB for dataDir: ${messageOf(cause)}`, { cause, advice });
+  });
   const { linksFile } = await import('../kv/storage/node/links-file.js');
   if (options.isRestoring !== true && existsSync(join(path, RESTORING_FILE))) {
     const message = `the restore of a backup to ${path} did not finish`;

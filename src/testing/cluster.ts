@@ -1,3 +1,4 @@
+import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep, setImmediate as yieldTurn } from 'node:timers/promises';
 import { formatAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
@@ -38,12 +39,21 @@ export function createCluster(options: ClusterOptions = {}): TestCluster {
   const { seed, now } = options;
   if (seed !== undefined && !(Number.isInteger(seed) && seed >= 0 && seed < SEEDS))
     throw wrong(`seed must be an integer from 0 to ${SEEDS - 1}, not ${describe(seed)}`);
+  // Fake timers may have set the date to 1970. They do not reach the `performance` of the module.
+  const today = isSet(Date.now()) ? Date.now() : Math.floor(performance.timeOrigin + process.uptime() * 1_000);
   // Devices ping at multiples of `PING_SLOT_MS` on their clocks, so only then does a seed replay at any time of day.
-  const current = seed === undefined ? Date.now() : Math.floor(Date.now() / PING_SLOT_MS) * PING_SLOT_MS;
+  const current = seed === undefined ? today : Math.floor(today / PING_SLOT_MS) * PING_SLOT_MS;
   const startMs = now === undefined ? current : timeOf(now, 'now');
-  if (startMs < EARLIEST_CLOCK_MS || startMs >= LATEST_CLOCK_MS)
-    throw wrong('the cluster must start in the years 2020 to 2069, since replicas take any other clock as not set');
+  if (!isSet(startMs)) {
+    const message = 'the cluster must start in the years 2020 to 2069, since replicas take any other clock as not set';
+    const advice = 'Pass such a date as the option now. If it comes from fake timers, start them at such a date.';
+    throw new BaristaError('ERR_OPTION', message, { advice });
+  }
   return new Cluster(seed, startMs);
+}
+
+function isSet(clockMs: number): boolean {
+  return clockMs >= EARLIEST_CLOCK_MS && clockMs < LATEST_CLOCK_MS;
 }
 
 /** The methods are arrow functions, so that a test can pass `cluster.openDevice` to the application. */

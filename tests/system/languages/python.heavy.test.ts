@@ -101,7 +101,31 @@ describe.runIf(hasThrift)('the Python client', () => {
       BARISTA_TOKEN: token,
     });
     const [, count] = /^Ran (\d+) tests in .*\n\nOK$/m.exec(told) ?? [];
-    expect(Number(count), told).toBeGreaterThanOrEqual(56);
+    expect(Number(count), told).toBeGreaterThanOrEqual(66);
+  });
+
+  test("a client with the transport of Thrift's tutorial is told what to change, until it works", async () => {
+    const program = `
+import sys
+from thrift.protocol import TBinaryProtocol, TMultiplexedProtocol
+from thrift.transport import TSocket, TTransport
+from barista_client._generated.barista import KeyValue, ttypes
+host, port = sys.argv[1].split(":")
+for transport, is_multiplexed in [(TTransport.TBufferedTransport, 0), (TTransport.TFramedTransport, 0), (TTransport.TFramedTransport, 1)]:
+    opened = transport(TSocket.TSocket(host, int(port)))
+    protocol = TBinaryProtocol.TBinaryProtocol(opened)
+    client = KeyValue.Client(TMultiplexedProtocol.TMultiplexedProtocol(protocol, "KeyValue") if is_multiplexed else protocol)
+    opened.open()
+    try:
+        print(client.get(ttypes.GetRequest(key="tutorial")).absent is not None)
+    except Exception as error:
+        print(error)
+    opened.close()`;
+    expect((await python(['-c', program, a])).split('\n')).toEqual([
+      expect.stringMatching(/^ERR_PROTOCOL: .*TFramedTransport/),
+      expect.stringMatching(/^ERR_UNKNOWN_METHOD: .*TMultiplexedProtocol.*"KeyValue"/),
+      'True',
+    ]);
   });
 
   test('does what its README says', async () => {

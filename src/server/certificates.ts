@@ -76,6 +76,7 @@ export class CertificateWatch {
       days === 0
         ? `a certificate of this replica expired on ${when} UTC: peers and clients reject it`
         : `a certificate of this replica expires on ${when} UTC, after which peers and clients reject it`;
-    this.#log.warn({}, `${message}. Renew it with barista certs renew, or replace the file. Neither needs a restart`);
+    const remedy = days === 0 ? 'Replace its file, such as by one from barista invite' : 'Run barista certs renew';
+    this.#log.warn({}, `${message}. ${remedy}; that needs no restart`);
   }
 }

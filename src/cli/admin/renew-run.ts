@@ -49,10 +49,9 @@ export async function handleRenew(request: ClientRequest, task: RenewTask): Prom
       const skipped = revoked.has(id) ? 'revoked' : absence;
       if (skipped !== null) await showLines([`skipped ${printable(id)}: ${skipped}`]);
       else if (earlier.length === 0) problems.push(unknownKeyProblem(id, task.authority));
-      else {
-        last = await renew(replica, timeoutMs, task, authority, id, earlier);
-        if (lastExpiry(earlier) < Date.now()) problems.push(expiredProblem(id, lastExpiry(earlier)));
-      }
+      // It could not receive a renewal, which would only hide it from the next run of this command.
+      else if (lastExpiry(earlier) < Date.now()) problems.push(expiredProblem(id, lastExpiry(earlier)));
+      else last = await renew(replica, timeoutMs, task, authority, id, earlier);
     }
     warnOfAuthority(authority, task.days);
     for (const problem of problems) printMessage(problem);
@@ -117,7 +116,7 @@ function unknownKeyProblem(id: string, folder: string): string {
 }
 
 function expiredProblem(id: string, at: number): string {
-  return `replica ${id} cannot receive its renewal: its certificate expired on ${timeText(at)}. Give it a new file with barista invite`;
+  return `replica ${id} was not renewed: its certificate expired on ${timeText(at)}. Give it a new file with barista invite`;
 }
 
 function warnOfAuthority({ certificate, intermediates }: Authority, days: number): void {

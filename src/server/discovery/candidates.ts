@@ -29,7 +29,8 @@ const NOTICE_MS = 180_000;
 export interface DiscoveryLinks {
   /** The number of links, apart from those to retired replicas. */
   count(): number;
-  to(peer: ReplicaId): { readonly address: Address; readonly works: boolean } | undefined;
+  /** A link that has not been used yet is not failing. */
+  to(peer: ReplicaId): { readonly address: Address; readonly isFailing: boolean } | undefined;
   /** True if the peer was unlinked by an operator, retired or revoked. */
   isExcluded(peer: ReplicaId): boolean;
   /** Links the peer, or changes the address of its link. */
@@ -97,7 +98,7 @@ export class Candidates {
     const { links, origin } = this.#parts;
     if (this.#isClosed || id === replicaIdOf(origin()) || links.isExcluded(id)) return false;
     const link = links.to(id);
-    return link?.works !== true || !isSameAddress(link.address, address);
+    return link === undefined || link.isFailing || !isSameAddress(link.address, address);
   }
 
   /** Forgets the oldest candidate if a limit is reached, so that false announcements do not block later true ones. */
@@ -150,7 +151,7 @@ export class Candidates {
    */
   async #isAtLinkedAddress(id: ReplicaId): Promise<boolean> {
     const link = this.#parts.links.to(id);
-    return link?.works === true && this.#withPeer(id, link.address, async () => true).catch(() => false);
+    return link?.isFailing === false && this.#withPeer(id, link.address, async () => true).catch(() => false);
   }
 
   async #withPeer<T>(

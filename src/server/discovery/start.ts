@@ -43,7 +43,9 @@ export function startDiscovery(listening: Address, { driver, keeper, isRevoked, 
     count: () => keeper.peers.filter((peer) => !driver.isRetired(peer)).length,
     to: (peer) => {
       const link = driver.linkTo(peer);
-      return link && { address: link.address, works: link.contact.works };
+      if (link === undefined) return undefined;
+      // A peer that pushes its writes cannot be reached at the link's address.
+      return { address: link.address, isFailing: link.contact.lastError !== null || link.contact.oneWay === 'in' };
     },
     isExcluded: (peer) => keeper.isUnlinked(peer) || driver.isRetired(peer) || isRevoked(peer),
     add: (request, done) => keeper.linkDiscovered(request, done),

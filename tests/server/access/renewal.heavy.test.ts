@@ -1,4 +1,5 @@
 import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { secureDialer } from '../../../src/net/secure-dialer.js';
 import { authorityIn } from '../../../src/net/tls/authority.js';
@@ -145,6 +146,8 @@ test('a shorter renewal does not shorten a certificate', async () => {
 test('a certificate that the CA did not issue is neither renewed nor adopted', async () => {
   const { path, local, depot, signed, joinAs } = await invitedShop();
   const till = await joinAs('till');
+  // Certificates count whole seconds, and the forged one must be the newest.
+  await sleep(1_000);
   await local('certs init forged --cluster shop --replicas till');
   cpSync(path('forged/replica-till.crt'), path('certs/replica-till.crt'));
   const [authority, forger] = [authorityIn(path('certs')), authorityIn(path('forged'))];
@@ -181,7 +184,8 @@ test('a member whose key is unknown, or whose certificate has expired, is named,
 
   const { status, error } = await signed('certs renew');
   expect(status).toBe(1);
-  expect(error).toMatch(/replica late cannot receive its renewal.*barista invite/);
+  expect(error).toMatch(/replica late was not renewed: its certificate expired.*barista invite/);
+  expect((await signed('certs renew')).error).toMatch(/replica late was not renewed/);
   expect(error).toMatch(/replica lost was not renewed/);
   expect(await daysLeft(depot)).toBe(730);
 

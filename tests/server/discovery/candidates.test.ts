@@ -29,7 +29,7 @@ function lan(machines = {}) {
     to: (peer) => world.links.get(peer),
     isExcluded: () => false,
     add({ peer, address }, done) {
-      world.links.set(peer, { address, works: true });
+      world.links.set(peer, { address, isFailing: false });
       done(succeed(undefined));
     },
   };

@@ -15,7 +15,7 @@ const commands = {
   get: async (key) => (await session.get(key)).value ?? null,
   async orders(seller) {
     let count = 0;
-    for await (const _ of session.scan({ prefix: `${seller}/order/` })) count += 1;
+    for await (const _ of session.collection(`${seller}/order/`).scan()) count += 1;
     return count;
   },
 };

@@ -79,7 +79,7 @@ export class Machine {
 
   /** Starts a shell command in the machine's folder. */
   spawn(command, env = {}) {
-    const child = execa('nsenter', [`--target=${this.pid}`, '--net', 'bash', '-euc', command], {
+    const child = execa('nsenter', [`--target=${this.pid}`, '--net', 'bash', '--norc', '-euc', command], {
       cwd: this.folder,
       env: { ...CLEAN, PATH: `${join(this.folder, 'bin')}:${process.env.PATH}`, ...env },
       extendEnv: false,

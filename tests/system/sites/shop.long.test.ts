@@ -13,7 +13,7 @@ import { hasNetworks, Machine } from './network.js';
 
 const CASHIER = fileURLToPath(new URL('cashier.mjs', import.meta.url));
 const ENV = { DEPOT: '10.1.0.1:7070' };
-const LIFETIME_MS = 300_000;
+const LIFETIME_MS = 240_000;
 /** The promise for the tills of one network. */
 const SEEN_MS = 10_000;
 const PATIENCE = { timeout: 200_000, interval: 200 };

@@ -22,6 +22,21 @@ export interface SessionClusterOptions {
   readonly timeoutMs: number;
 }
 
+function clusterOptionsOf({ dataDir, antiEntropyMs, retryWindowMs, timeoutMs }: SessionClusterOptions): ClusterOptions {
+  return {
+    tieBreak: 'higher',
+    clock: 'hybrid',
+    retryWindowMs,
+    maxDriftMs: 60_000,
+    guarantees: [],
+    history: 'pruned',
+    antiEntropyMs,
+    timeoutMs,
+    basePort: null,
+    dataDir,
+  };
+}
+
 /** Replicas in processes of their own, with their data on disk, and clients that are recorded. */
 export class SessionCluster extends LinkedCluster {
   readonly events: HistoryEvent[] = [];
@@ -31,7 +46,7 @@ export class SessionCluster extends LinkedCluster {
   readonly #epoch = performance.now();
 
   private constructor(world: ObservedWorld, options: SessionClusterOptions) {
-    super(world, [], options.timeoutMs);
+    super(world, clusterOptionsOf(options));
     this.#world = world;
     this.#options = options;
   }
@@ -112,19 +127,8 @@ export class SessionCluster extends LinkedCluster {
 class ObservedWorld extends ProcessWorld {
   readonly #handles = new Map<string, ReplicaHandle>();
 
-  constructor({ dataDir, antiEntropyMs, retryWindowMs, timeoutMs }: SessionClusterOptions) {
-    const options: ClusterOptions = {
-      tieBreak: 'higher',
-      clock: 'hybrid',
-      retryWindowMs,
-      maxDriftMs: 60_000,
-      guarantees: [],
-      history: 'pruned',
-      antiEntropyMs,
-      timeoutMs,
-      basePort: null,
-      dataDir,
-    };
+  constructor(given: SessionClusterOptions) {
+    const options = clusterOptionsOf(given);
     const raise = (what: BaristaError | string): never => {
       throw new Error(`${what}`);
     };

@@ -12,7 +12,8 @@ import { FaultyDirectory } from '../../../src/lab/sim/disk/faulty-directory.js';
  * same log.
  */
 
-const LIMITS = { electionMs: 100, heartbeatMs: 20, messagesMax: 4 };
+/** A leader goes quiet as soon as it can, so that short histories reach that state. */
+const LIMITS = { electionMs: 100, heartbeatMs: 20, idleMs: 0, messagesMax: 4 };
 
 const as = (part) => ({ part, name: '' });
 const encode = (digest) => new TextEncoder().encode(String(digest));

@@ -298,11 +298,14 @@ interface Arm<T> {
 }
 
 /** Describes a union, of which exactly one field is set, one field at a time. */
-export function unionOf<T>(name: string): UnionBuilder<T> {
+export function unionOf<T>(name: string): UnionBuilder<T, KindOf<T>> {
   return new UnionBuilder(name, []);
 }
 
-class UnionBuilder<T> {
+type KindOf<T> = T extends { readonly kind: infer Kind } ? Kind : never;
+
+/** `Missing` are the kinds of `T` that have no field yet. */
+class UnionBuilder<T, Missing> {
   readonly #name: string;
   readonly #arms: readonly Arm<T>[];
 
@@ -311,12 +314,18 @@ class UnionBuilder<T> {
     this.#arms = arms;
   }
 
-  arm<A extends T>(id: number, name: string, codec: Codec<A>, is: (value: T) => value is A): UnionBuilder<T> {
+  arm<A extends T>(
+    id: number,
+    name: string,
+    codec: Codec<A>,
+    is: (value: T) => value is A,
+  ): UnionBuilder<T, Exclude<Missing, KindOf<A>>> {
     // This cast is safe, because the codec writes only values for which `is` holds.
     return new UnionBuilder(this.#name, [...this.#arms, { id, name, codec: codec as unknown as Codec<T>, is }]);
   }
 
-  build(): Codec<T> {
+  /** The call does not compile while a kind has no field. */
+  build(..._missing: [Missing] extends [never] ? [] : [kindWithoutField: Missing]): Codec<T> {
     return union(this.#name, this.#arms);
   }
 }

@@ -1,4 +1,4 @@
-import type { Command, HelpConfiguration } from 'commander';
+import { type Command, Help, type HelpConfiguration, Option } from 'commander';
 
 /** Help is 80 columns wide, in a terminal and in a pipe. */
 export const HELP_LAYOUT: HelpConfiguration = {
@@ -7,6 +7,33 @@ export const HELP_LAYOUT: HelpConfiguration = {
   subcommandTerm: (command) => command.name(),
   argumentTerm: (argument) => (argument.name().includes('|') ? 'ACTION' : argument.name()),
 };
+
+/** The names of the options under each heading, in order. */
+export type OptionSections = Readonly<Record<string, readonly string[]>>;
+
+/** The layout for a command with many options. Those that no section names come last. */
+export function layoutWith(sections: OptionSections): HelpConfiguration {
+  const entries = Object.entries(sections).flatMap(([heading, names]) => names.map((name) => ({ heading, name })));
+  const rankOf = (option: Option): number => {
+    const at = entries.findIndex(({ name }) =>
+      name.endsWith('-') ? option.name().startsWith(name) : option.name() === name,
+    );
+    return at < 0 ? entries.length : at;
+  };
+  return {
+    ...HELP_LAYOUT,
+    groupItems: <Item extends Command | Option>(all: Item[], visible: Item[], headingOf: (item: Item) => string) => {
+      const options = visible.filter((item): item is Item & Option => item instanceof Option);
+      if (options.length === 0) return new Help().groupItems(all, visible, headingOf);
+      options.sort((a, b) => rankOf(a) - rankOf(b));
+      return new Help().groupItems<Item & Option>(
+        options,
+        options,
+        (it) => entries[rankOf(it)]?.heading ?? 'Other options:',
+      );
+    },
+  };
+}
 
 /** The pages of `barista help` that are not about one command. */
 export const HELP_TOPICS = {

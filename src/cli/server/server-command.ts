@@ -5,6 +5,7 @@ import { LOG_LEVELS } from '../../server/log.js';
 import type { ServerOptions } from '../../server/options.js';
 import { checkMetadr } from '../gateways/metadr-command.js';
 import { checkResqlite } from '../gateways/resqlite-command.js';
+import { layoutWith, type OptionSections } from '../help.js';
 import { hubCaOption, hubOf, hubOption, hubTokenOption, type SiteFlags } from '../hub/site-options.js';
 import {
   change,
@@ -87,6 +88,21 @@ Examples:
       --peer bar=127.0.0.1:7070
   barista server --id bar --port 7070 --data-dir ./bar --group shop \\
       --postgres-port 5432`;
+
+/** The sections of the help. A name that ends in a hyphen is a prefix. */
+const SECTIONS: OptionSections = {
+  'Common options:': ['id', 'join', 'data-dir', 'host', 'port', 'peer', 'discover', 'config', 'print-config', 'help'],
+  'TLS:': ['tls-'],
+  'Cluster settings, the same on every replica:': ['cluster', 'clock', 'tie-break', 'retry-window', 'history'],
+  'Sync:': ['advertise', 'anti-entropy', 'heartbeat', 'max-drift', 'procedures'],
+  'Storage:': ['memory', 'horizon', 'attachment-grace', 'new-incarnation', 'incarnation'],
+  'Monitoring:': ['metrics-', 'log-level', 'json'],
+  'Devices and the HTTP API:': ['web', 'web-'],
+  'Hub:': ['hub', 'hub-'],
+  'Raft group:': ['group', 'order', 'sql'],
+  'PostgreSQL:': ['postgres', 'postgres-'],
+  'Gateways for other protocols:': ['metadr', 'resqlite', 'barista-sql', 'barista-sql-json'],
+};
 
 export function addServerCommand(program: Command, run: (options: ServerOptions) => Promise<void>): Command {
   return addWebOptions(
@@ -235,6 +251,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
       // These options are for the replicas of a script.
       .addOption(new Option('--update-notices <state>').argParser(oneOf(['on', 'off'])).hideHelp())
       .addOption(new Option('--clock-offset <ms>').argParser(change).hideHelp())
+      .configureHelp(layoutWith(SECTIONS))
       .addHelpText('after', HELP)
       .action(async (_given: unknown, command: Command) => {
         const { join } = command.opts<Options>();

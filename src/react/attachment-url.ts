@@ -1,6 +1,7 @@
 import { useMemo, useSyncExternalStore } from 'react';
 import { passiveBlob, passiveType } from '../attachments/passive-type.js';
 import type { BaristaError } from '../base/errors.js';
+import { backoffMs } from '../base/retry/backoff.js';
 import type { KeyOptions, Live } from '../client/query/api.js';
 import { LOADING } from '../client/query/live-store.js';
 import type { DeviceAttachments } from '../device/api.js';
@@ -40,7 +41,7 @@ export function useAttachmentUrl(
         } catch (error) {
           if (signal.aborted) return;
           state = { data: undefined, loading: false, error: error as BaristaError, complete: false };
-          timer = setTimeout(load, pauseMs, Math.min(2 * pauseMs, RETRY_MS_MAX));
+          timer = setTimeout(load, pauseMs, backoffMs(pauseMs, 1, RETRY_MS_MAX));
         }
         changed();
       };

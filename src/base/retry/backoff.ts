@@ -4,6 +4,11 @@ import type { BaristaError } from '../errors.js';
 const BACKOFF_MS = 50;
 const BACKOFF_MS_MAX = 5_000;
 
+/** Exponential backoff: `firstMs`, doubled once for each of `failures`, and at most `maxMs`. */
+export function backoffMs(firstMs: number, failures: number, maxMs: number): number {
+  return Math.min(firstMs * 2 ** failures, maxMs);
+}
+
 /** Tracks the consecutive failures of one endpoint. All calls of a client share it. */
 export class Backoff {
   /** The monotonic time, in milliseconds, from which the endpoint may be used again. */
@@ -28,7 +33,7 @@ export class Backoff {
     this.lastError = error;
     // Calls that fail together, such as with their shared connection, count as one failure.
     if (this.untilMs > nowMs) return;
-    const delayMs = Math.min(BACKOFF_MS * 2 ** this.#failures, BACKOFF_MS_MAX);
+    const delayMs = backoffMs(BACKOFF_MS, this.#failures, BACKOFF_MS_MAX);
     this.#failures += 1;
     this.untilMs = nowMs + delayMs * (0.5 + this.#jitter() / 2);
   }

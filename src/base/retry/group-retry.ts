@@ -1,5 +1,6 @@
 import { BaristaError, type ErrorCode, type ErrorReason, isUnsent } from '../errors.js';
 import { type Outcome, succeed } from '../outcome.js';
+import { backoffMs } from './backoff.js';
 import type { CallTime } from './failover.js';
 import { isFromNonMember, mayStillCommit } from './failures.js';
 import type { Pin } from './routing.js';
@@ -85,7 +86,7 @@ export class GroupRetry<Request extends object, Reply> {
 
   /** Starts a round. Returns the milliseconds that a member may hold the request. */
   round(leftMs: number): number {
-    this.#roundMs = Math.min(2 * this.#roundMs, ROUND_MS_MAX);
+    this.#roundMs = backoffMs(this.#roundMs, 1, ROUND_MS_MAX);
     this.#budgetMs = Math.ceil(Math.min(this.#rules.waitMs ?? this.#roundMs, leftMs));
     this.#best = null;
     return this.#budgetMs;

@@ -1,6 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
+import { backoffMs } from '../../base/retry/backoff.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import { PING_MS, PING_SLOT_MS, REQUESTS_MAX } from '../protocol/limits.js';
 import type {
@@ -120,7 +121,7 @@ export class Link {
     this.#failures += 1;
     this.isDown ||= this.#failures >= servers.length;
     const isRoundOver = this.#failures % servers.length === 0;
-    const pauseMs = isRoundOver ? Math.min(RETRY_MS * 2 ** round, RETRY_MS_MAX) : RETRY_MS / 8;
+    const pauseMs = isRoundOver ? backoffMs(RETRY_MS, round, RETRY_MS_MAX) : RETRY_MS / 8;
     this.#arm(pauseMs - random.below(Math.ceil(pauseMs / 2)), () => this.restart());
     if (this.isDown) this.#failRequests(error);
     this.#parts.changed();

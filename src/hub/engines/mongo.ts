@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type * as Driver from 'mongodb';
 import { compareKeys } from '../../base/ids.js';
+import { backoffMs } from '../../base/retry/backoff.js';
 import { monotonicMs } from '../../net/system.js';
 import {
   type Contact,
@@ -465,7 +466,7 @@ export class MongoEngine implements Engine {
 
   /** Attempts a transaction again while it conflicts with others. */
   async #persistently<T>(work: (inSession: InSession) => Promise<T>): Promise<T> {
-    for (let ms = 5, end = monotonicMs() + RETRIES_MS_MAX; ; ms = Math.min(2 * ms, 200)) {
+    for (let ms = 5, end = monotonicMs() + RETRIES_MS_MAX; ; ms = backoffMs(ms, 1, 200)) {
       try {
         return await this.#atomically(work);
       } catch (thrown) {

@@ -1,6 +1,7 @@
 import { lossyTextOf } from '../../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
+import { backoffMs } from '../../base/retry/backoff.js';
 import type { Cancel } from '../../base/time.js';
 import { startOf } from '../../kv/core/keys/key-history.js';
 import { stampsOf } from '../../kv/core/keys/summary.js';
@@ -152,7 +153,7 @@ export class Uplink {
       } catch {
         // `#attempt` has recorded the error. After any doubt, only the hub knows the position.
         this.#refreshAt = 0;
-        const ms = Math.min(FIRST_RETRY_MS * 2 ** this.#failures, pace.retryMsMax);
+        const ms = backoffMs(FIRST_RETRY_MS, this.#failures, pace.retryMsMax);
         this.#failures += 1;
         await this.#pause(ms * (0.5 + system.random() / 2));
       }

@@ -3,6 +3,7 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
+import { backoffMs } from '../../base/retry/backoff.js';
 import { mayBeElsewhere } from '../../base/retry/failures.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import type { LinkAsker, LinkRequest, LinkStatus, Status, UnlinkRequest } from '../core/messages/admin.js';
@@ -377,7 +378,7 @@ export class LinkKeeper {
       unmetBecause.delete(nameOf(kept));
       kept.failures = 0;
       kept.addresses.forgetRejections();
-      this.#lookAfter(kept, Math.min(PROBE_MS * 2 ** kept.calm, PROBE_MS_MAX));
+      this.#lookAfter(kept, backoffMs(PROBE_MS, kept.calm, PROBE_MS_MAX));
       kept.calm += 1;
       return;
     }
@@ -393,7 +394,7 @@ export class LinkKeeper {
         `cannot link the replica at ${peer} yet, retrying: ${error.message}`,
       );
     }
-    const delayMs = Math.min(RETRY_MS * 2 ** kept.failures, BACKOFF_MS_MAX);
+    const delayMs = backoffMs(RETRY_MS, kept.failures, BACKOFF_MS_MAX);
     kept.failures += 1;
     // Jitter keeps replicas that lost the same peer from retrying simultaneously.
     this.#lookAfter(kept, delayMs * (0.5 + (this.#parts.clock.now() % 512) / 1_024));

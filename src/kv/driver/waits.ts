@@ -1,4 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
+import { backoffMs } from '../../base/retry/backoff.js';
 import type { Cancel, Timers } from '../../base/time.js';
 import type { Awaited } from '../core/membership/surveyor.js';
 import type { WriteState, WriteStateRequest } from '../core/messages/read.js';
@@ -88,7 +89,7 @@ export class Waits {
       this.#asking = null;
       if (this.#waiting.size === 0) return;
       this.#ask();
-      this.#askAgain(Math.min(2 * delayMs, ASK_MS_MAX));
+      this.#askAgain(backoffMs(delayMs, 1, ASK_MS_MAX));
     };
     this.#asking = { delayMs, cancel: this.#context.timers.after(delayMs, ask) };
   }

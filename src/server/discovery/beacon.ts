@@ -4,6 +4,7 @@ import multicastDns from 'multicast-dns';
 import type { Address } from '../../base/address.js';
 import { messageOf } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
+import { backoffMs } from '../../base/retry/backoff.js';
 import type { Cancel, Timers } from '../../base/time.js';
 import { type Announcement, announcementsIn, recordsOf, SERVICE } from './announcements.js';
 
@@ -68,7 +69,7 @@ export class Beacon {
   #round(delayMs: number): void {
     this.#announce();
     if (delayMs < ANNOUNCE_MS_MAX) this.#socket.query([{ name: SERVICE, type: 'PTR' }], (error) => this.#note(error));
-    this.#cancelRound = this.#parts.timers.after(delayMs, () => this.#round(Math.min(2 * delayMs, ANNOUNCE_MS_MAX)));
+    this.#cancelRound = this.#parts.timers.after(delayMs, () => this.#round(backoffMs(delayMs, 1, ANNOUNCE_MS_MAX)));
   }
 
   #announce(): void {

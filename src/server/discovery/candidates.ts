@@ -4,6 +4,7 @@ import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../b
 import type { Log } from '../../base/log.js';
 import { type Done, promised } from '../../base/outcome.js';
 import { printable } from '../../base/printable.js';
+import { backoffMs } from '../../base/retry/backoff.js';
 import type { Clock, Timers } from '../../base/time.js';
 import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
 import type { LinkRequest, Status } from '../../kv/core/messages/admin.js';
@@ -190,7 +191,7 @@ export class Candidates {
     const { clock, log } = this.#parts;
     const now = clock.now();
     candidate.state = 'failed';
-    candidate.retryAt = now + Math.min(RETRY_MS * 2 ** candidate.failures, RETRY_MS_MAX);
+    candidate.retryAt = now + backoffMs(RETRY_MS, candidate.failures, RETRY_MS_MAX);
     candidate.failures += 1;
     if (this.#isClosed || candidate.failures > 1 || now - this.#warnedAt < WARNING_MS_MIN) return;
     this.#warnedAt = now;

@@ -1,6 +1,7 @@
 import { BaristaError } from '../../../base/errors.js';
 import type { Done } from '../../../base/outcome.js';
 import type { Random } from '../../../base/random.js';
+import { backoffMs } from '../../../base/retry/backoff.js';
 import { runTask, type Task, until } from '../../../base/task.js';
 import type { Cancel, Clock, Timers } from '../../../base/time.js';
 import type { Keys, KeysEvent } from './keys.js';
@@ -430,7 +431,7 @@ export class Uploader {
     // Credentials that the server does not accept fail all content alike.
     const failsAll = isOfLink || code === 'ERR_DENIED';
     if (!failsAll || this.#cancelPause !== null) return;
-    this.#cancelPause = timers.after(Math.min(PAUSE_MS * 2 ** this.#failures++, PAUSE_MS_MAX) / 4, () => {
+    this.#cancelPause = timers.after(backoffMs(PAUSE_MS, this.#failures++, PAUSE_MS_MAX) / 4, () => {
       this.#cancelPause = null;
       this.#start();
     });
@@ -443,7 +444,7 @@ export class Uploader {
   #pause(id: string, msMax: number, msMin = PAUSE_MS): Backoff {
     const { timers, random } = this.#parts;
     const backoff = this.#backoffs.get(id) ?? { failures: 0, refusals: 0, hasFailed: false, cancel: null };
-    const ms = Math.min(msMin * 2 ** backoff.failures++, msMax);
+    const ms = backoffMs(msMin, backoff.failures++, msMax);
     this.#backoffs.set(id, backoff);
     backoff.hasFailed = false;
     backoff.cancel?.();

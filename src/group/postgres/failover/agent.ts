@@ -1,6 +1,7 @@
 import { BaristaError } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
 import type { Done } from '../../../base/outcome.js';
+import { backoffMs } from '../../../base/retry/backoff.js';
 import { type ControllerParts, FailoverController } from './controller.js';
 import type { DataStatus, GroupView, MemberState } from './ports.js';
 import { areVotersSettled, FAILOVER_VERSION, type StoredRecord, vacate } from './record.js';
@@ -207,7 +208,7 @@ export class Agent {
     const last = this.#failure;
     const count = last?.error.code === error.code ? last.count + 1 : 1;
     // A request to the group has waited already, and is due again as soon as there is a quorum.
-    const pauseMs = error.code === 'ERR_NO_MAJORITY' ? 0 : Math.min(RETRY_MS * 2 ** (count - 1), RETRY_MS_MAX);
+    const pauseMs = error.code === 'ERR_NO_MAJORITY' ? 0 : backoffMs(RETRY_MS, count - 1, RETRY_MS_MAX);
     this.#failure = { error, count, until: this.#parts.clock.now() + pauseMs };
     // The group reports a lost quorum itself.
     if (error.code === 'ERR_NO_MAJORITY' || last?.error.message === error.message || this.#isStopped) return;

@@ -1,5 +1,6 @@
 import { messageOf } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
+import { backoffMs } from '../../../base/retry/backoff.js';
 import type { Clock } from '../../../base/time.js';
 import { originOf } from './origin.js';
 import type {
@@ -174,7 +175,7 @@ export class Standby {
   *#start(dataStatus: DataStatus): Task<void> {
     const { server, clock, log } = this.#parts;
     if (server.role === 'primary') yield* call<void>((done) => server.stop('immediate', done));
-    const pauseMs = this.#starts === 0 ? 0 : Math.min(RESTART_MS * 2 ** this.#starts, RESTART_MS_MAX);
+    const pauseMs = this.#starts === 0 ? 0 : backoffMs(RESTART_MS, this.#starts, RESTART_MS_MAX);
     if (clock.now() < this.#startedAt + pauseMs) return;
     const origin = originOf(dataStatus, yield* call<Inspection>((done) => server.inspect(done)));
     if (origin === 'foreign') {

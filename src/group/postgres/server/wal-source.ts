@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import type { Log } from '../../../base/log.js';
+import { backoffMs } from '../../../base/retry/backoff.js';
 import type { SecureDialer } from '../../../net/secure-dialer.js';
 import type { Upstream } from '../failover/ports.js';
 import { type DirectPort, streamingPassword } from '../proxy/direct-port.js';
@@ -116,7 +117,7 @@ export class WalSource {
       })
       .catch(() => undefined)
       .finally(() => {
-        attempt.dueAt = performance.now() + Math.min(DIRECT_RETRY_MS * 2 ** attempt.count++, DIRECT_RETRY_MS_MAX);
+        attempt.dueAt = performance.now() + backoffMs(DIRECT_RETRY_MS, attempt.count++, DIRECT_RETRY_MS_MAX);
       });
     return isChanged;
   }
@@ -128,7 +129,7 @@ export class WalSource {
     if (now <= this.#streamedAt + DIRECT_STALL_MS || instance.pinned.source === this.relayed) return;
     this.#switchTo(instance, this.relayed);
     // The port may accept Barista's trial and still fail the standby, which would then never stay on the relay.
-    this.#attempt.dueAt = now + Math.min(DIRECT_STALL_MS * 2 ** this.#attempt.count, DIRECT_RETRY_MS_MAX);
+    this.#attempt.dueAt = now + backoffMs(DIRECT_STALL_MS, this.#attempt.count, DIRECT_RETRY_MS_MAX);
   }
 
   close(): void {

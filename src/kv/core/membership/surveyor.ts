@@ -1,6 +1,7 @@
 import { hashText } from '../../../base/hash.js';
 import type { Origin } from '../../../base/ids.js';
 import { ORIGINS_MAX } from '../../../base/limits.js';
+import { backoffMs } from '../../../base/retry/backoff.js';
 import type { Survey, SurveyAnswer, SurveyState } from '../messages/survey.js';
 import { VersionVector } from '../model/version-vector.js';
 import { newestOf } from './membership.js';
@@ -74,7 +75,7 @@ export class Surveyor {
     const age = last === null || now < last.since ? Number.POSITIVE_INFINITY : now - last.since;
     const isAsked = last !== null && this.#asks(last, awaited);
     if (age < (isAsked ? this.#againMs : INTERVAL_MS)) return null;
-    this.#againMs = isAsked ? Math.min(2 * this.#againMs, RETRY_MS_MAX) : RETRY_MS;
+    this.#againMs = isAsked ? backoffMs(this.#againMs, 1, RETRY_MS_MAX) : RETRY_MS;
     return this.#begin(awaited, self, now);
   }
 

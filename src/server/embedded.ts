@@ -24,9 +24,10 @@ import type { TieBreak } from '../kv/core/model/write.js';
 import type { ClockKind } from '../kv/core/time/clock.js';
 import { Procedures } from '../kv/machine/procedures.js';
 import { TLS_OPTIONS, type TlsOptions } from '../net/tls/options.js';
+import type { ReplicaOptions } from './assembly/options.js';
 import type { Invitation } from './invitation/file.js';
 import { ReplicaSource } from './query-source.js';
-import { type ReplicaOptions, type RunningReplica, startReplica } from './replica.js';
+import { type RunningReplica, startReplica } from './replica.js';
 import type { DeviceServer, HttpServer, ServeDevicesOptions, WebOptions } from './web/api.js';
 import type { WebPortOptions } from './web/options.js';
 

@@ -1,0 +1,107 @@
+import type { Address } from '../../base/address.js';
+import { toBaristaError } from '../../base/errors.js';
+import { fail, promised, succeed } from '../../base/outcome.js';
+import { NO_GROUP } from '../../group/host/calls.js';
+import { LinkKeeper } from '../../kv/driver/link-keeper.js';
+import { StallWatch } from '../../kv/driver/loop/flush-gate.js';
+import { served } from '../../kv/driver/served.js';
+import { machineClock } from '../../net/system.js';
+import { ReplicaConnection } from '../../rpc/client.js';
+import type { RecordBackup } from '../../rpc/record-backup.js';
+import type { Listener } from '../../rpc/server.js';
+import { withoutReserved } from '../access/reserved.js';
+import { announcingInspections, servedInspections } from '../inspection/inspections.js';
+import { InspectionRelay } from '../inspection/relay.js';
+import { InspectionResponder } from '../inspection/responder.js';
+import { reachedFrom } from '../reached-from.js';
+import type { Assembly } from './assembly.js';
+import { statusOf } from './status.js';
+import type { Store } from './store.js';
+
+/** Serves the store and the group to peers and clients. */
+export async function listen(assembly: Assembly, store: Store, { host, port }: Address): Promise<Listener> {
+  const { options, environment, opened } = assembly;
+  const { driver, control } = store;
+  const { timers } = environment;
+  const firstNumber = Math.floor(environment.clock.now());
+  const relay = assembly.add(
+    new InspectionRelay({ contactOf: (peer) => driver.linkTo(peer)?.contact, timers, firstNumber }),
+  );
+  const stalls = assembly.add(new StallWatch({ clock: machineClock, timers }, options.retryWindowMs));
+  const ofStore = served(driver, stalls, () => opened.keeper ?? null);
+  const unguarded = withoutReserved({
+    ...ofStore,
+    ...store.attachments.calls,
+    status: (done) => statusOf(store, opened, done),
+    pull: announcingInspections(ofStore.pull, relay),
+  });
+  opened.responder = assembly.add(
+    new InspectionResponder({
+      self: () => store.data.id(),
+      service: unguarded,
+      reach: (expects) => {
+        const address = driver.linkTo(expects)?.address;
+        if (address === undefined) return null;
+        return new ReplicaConnection({ address, secure: control?.dialer, expects, isBudgeted: true });
+      },
+    }),
+  );
+  const { group } = opened;
+  if (group !== undefined) await promised<void>((done) => group.open(done));
+  const serving = {
+    host,
+    port,
+    service: { ...(control?.guard(unguarded) ?? unguarded), arriving: () => driver.arriving() },
+    group: group === undefined ? NO_GROUP : (control?.guardGroup(group) ?? group),
+    recordBackup: backupRecorder(assembly, store),
+    inspections: servedInspections(relay, control),
+    tls: store.certificates,
+    log: options.log,
+    metrics: options.metrics,
+  };
+  const listener = await promised<Listener>((done) => environment.listen(serving, done));
+  opened.listener = listener;
+  assembly.addRelease((done) => listener.close(done));
+  return listener;
+}
+
+function backupRecorder({ environment }: Assembly, { control, lastBackup }: Store): RecordBackup {
+  return ({ ageMs }, done, principal) => {
+    const refusal = control?.refusalToRecordBackup(principal) ?? null;
+    if (refusal !== null) return done(fail(refusal));
+    try {
+      lastBackup.record(ageMs, environment.clock.now());
+    } catch (thrown) {
+      return done(fail(toBaristaError(thrown, 'ERR_STORAGE')));
+    }
+    done(succeed(undefined));
+  };
+}
+
+/** Links the configured and the stored peers, and starts discovery. The replica listens on `listening`. */
+export async function openLinks(assembly: Assembly, store: Store, listening: Address): Promise<void> {
+  const { options, environment, opened } = assembly;
+  const { peers, advertised, cluster, log } = options;
+  const { driver, origin, connect: reach, control } = store;
+  for (const { id, address } of peers) {
+    if (id !== null) await promised<void>((done) => driver.link({ peer: id, address, incarnation: null }, done));
+  }
+  if (options.hasMaster) return;
+  const { timers } = environment;
+  const shared = { driver, cluster, origin, reach, clock: { now: environment.steady }, timers, log };
+  const keeper = new LinkKeeper(peers, {
+    ...shared,
+    reachedFrom: (peer, done) => (advertised === null ? reachedFrom(peer, listening, done) : done(succeed(advertised))),
+    store: store.data.links,
+    // A peer configured without an id must be probed for it.
+    probes: options.antiEntropyMs !== null || peers.some(({ id }) => id === null),
+    discovers: options.discover,
+  });
+  opened.keeper = assembly.add(keeper);
+  // The change may be noticed in the middle of a step of the core.
+  store.certificates?.onChange(() => timers.soon(() => keeper.retry()));
+  if (options.discover !== true) return;
+  const { startDiscovery } = await import('../discovery/start.js');
+  const isRevoked = (replica: string): boolean => control?.isRevoked(replica) === true;
+  opened.discovery = assembly.add(startDiscovery(listening, { ...shared, keeper, isRevoked }));
+}

@@ -2,10 +2,10 @@ import { textOf } from '../../base/byte-codec.js';
 import { checkKey } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { DEFAULT_LIMITS, TTL_MS_MAX } from '../../base/limits.js';
-import { promised } from '../../base/outcome.js';
 import { quoted } from '../../base/printable.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { binary } from '../../client/session/binary-codec.js';
+import type { Write } from '../../client/session/calls.js';
 import { openSession } from '../../client/session/replica-session.js';
 import type { Route } from '../../client/session/route.js';
 import type { Session } from '../../client/session/session.js';
@@ -55,11 +55,20 @@ export function keysRoute(route: Route, validate: Validator | undefined): WebRou
       const key = keyOf(path, grant, 'write');
       const operation = await operationOf(call, (bytes) => requests.holds(entry, bytes));
       if (operation.kind === 'merge') checkApplies(operation, key, await currentOf(session, key));
-      if (validate !== undefined) await promised<void>((done) => validate([{ key, operation }], grant, done));
-      const written =
+      const write = (): Promise<Write> =>
         operation.kind === 'merge'
           ? session.merge(key, operation.value, operation.procedure)
           : session.write(key, operation);
+      // The write starts in the same step as the verdict. After an `await`, other requests could have been checked against
+      // the same value.
+      const written =
+        validate === undefined
+          ? write()
+          : new Promise<Write>((resolve, reject) =>
+              validate([{ key, operation }], grant, (verdict) =>
+                verdict.ok ? resolve(write()) : reject(verdict.error),
+              ),
+            );
       if ((await written).kind !== 'accepted') throw behind();
       return endResponse(response.writeHead(204));
     }

@@ -158,6 +158,8 @@ test('the result that the hook sees is the value that each kind of write then st
 test('concurrent patches are each checked against the result of the others', async () => {
   const validate = ({ changes: [{ result }] }) => Object.keys(result.json).length <= 5;
   const replica = await webReplica({ validate }, { dataDir: scratch() });
+  // With open connections the patches arrive together, and their reads wait for the same flush.
+  await Promise.all(Array.from({ length: 30 }, (_, i) => patch(replica, `/keys/other-${i}`, '{}')));
   const replies = await Promise.all(
     Array.from({ length: 30 }, (_, i) => patch(replica, '/keys/crew', `{"${i}":true}`)),
   );

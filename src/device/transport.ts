@@ -78,7 +78,10 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
       close();
       // The `fetch` of Node.js has the reason in the cause.
       const reason = messageOf((thrown as Error).cause ?? thrown);
-      events.closed(thrown instanceof BaristaError ? thrown : new BaristaError('ERR_CONN', `${server}: ${reason}`));
+      const advice = 'Check the network, and that the address is the web port of a server.';
+      events.closed(
+        thrown instanceof BaristaError ? thrown : new BaristaError('ERR_CONN', `${server}: ${reason}`, { advice }),
+      );
     };
 
     /** Opens a WebSocket and sends an empty message, which the server echoes. */

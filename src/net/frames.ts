@@ -160,11 +160,19 @@ export class FrameSplitter {
       const advice = 'Enable TLS on both sides or on neither: --tls-cert and --tls-ca (library: tls).';
       return new BaristaError('ERR_TLS', 'the peer uses TLS, but this side does not', { advice });
     }
-    const message = `a frame of ${bytes} bytes exceeds the limit of ${this.#frameBytesMax}: this is probably not a Barista message`;
+    const message = `a frame of ${bytes} bytes exceeds the limit of ${this.#frameBytesMax}: this is probably not a Barista message${hintFor(bytes)}`;
     const advice =
       'Check the address: another program may be listening there. If it is a replica, request less data at a time.';
     return new BaristaError('ERR_FRAME_TOO_LARGE', message, { advice });
   }
+}
+
+/** Names the protocol whose first bytes were taken for the length of a frame, if it is a common mistake. */
+function hintFor(length: number): string {
+  const start = String.fromCharCode(length >>> 24, (length >>> 16) & 0xff, (length >>> 8) & 0xff);
+  if (start === '[1,') return `. It is in the JSON protocol: ${STACK}`;
+  const isHttp = /^(?:HTT|GET|HEA|POS|PUT|PAT|DEL|OPT)$/.test(start);
+  return isHttp ? '. It is HTTP: devices and HTTP clients use the port of --web, and other clients that of --port' : '';
 }
 
 /** The size up to which frames for a secure socket are copied, which costs less than a new buffer for the next ones. */

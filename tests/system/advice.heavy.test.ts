@@ -1,11 +1,13 @@
 import { once } from 'node:events';
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { execa } from 'execa';
 import { describe, expect, test } from 'vitest';
+import { connect as connectClient } from '../../src/client/library.js';
+import { addressOf, Shop } from '../server/access/shop.js';
 import { deviceAt, eventually, httpServer, scratch, webReplica } from '../server/web/site.js';
 
 /* An application's tools and mistakes: what an error advises is then done, and works. tests/server/web/origins has more. */
@@ -43,6 +45,21 @@ test.each([
     'mark barista as external',
   );
   expect(await bundledWithout('barista')).toBe('opened');
+});
+
+test('a device that was deployed without SQLite opens once that package is deployed too', async () => {
+  const folder = scratch();
+  const installed = join(folder, 'node_modules/barista');
+  for (const path of ['package.json', 'dist/src/bin'])
+    cpSync(join(ROOT, path), join(installed, path), { recursive: true });
+  const deploy = (name) => symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
+  for (const name of ['ws', 'fs-native-extensions']) deploy(name);
+  const program = `import { openDevice } from 'barista/device';
+    const opening = openDevice({ name: 'till', servers: [], dataDir: 'data' });
+    console.log(await opening.then((it) => it.close().then(() => 'opened'), ({ advice }) => advice));`;
+  expect(await run(folder, 'main.mjs', program)).toContain('Deploy the package @photostructure/sqlite');
+  deploy('@photostructure');
+  expect(await run(folder, 'main.mjs')).toBe('opened');
 });
 
 test('a durable replica opens and is locked where the errors of Node.js are of another realm, as under Jest', async () => {
@@ -106,18 +123,46 @@ describe('the transport', () => {
     const inPieces = await replyTo(replica, getNamed('get').subarray(0, 2), getNamed('get').subarray(2));
     expect([inPieces[0], `${inPieces}`]).toEqual([0x80, expect.stringContaining('TFramedTransport')]);
     const compact = Buffer.from('8221070367657400', 'hex');
-    for (const message of [compact, framed(compact)])
+    for (const message of [compact, framed(compact), Buffer.from('[1,"get",1,7,{}]')])
       expect(`${await replyTo(replica, message)}`).toContain('TBinaryProtocol');
     expect(`${await replyTo(replica, framed(getNamed('get')))}`).toContain('TMultiplexedProtocol');
     // The type of a reply.
     expect((await replyTo(replica, framed(getNamed('KeyValue:get'))))[7]).toBe(2);
   });
 
+  async function read(options) {
+    await using client = await connectClient(options);
+    return (await client.session().get('k')).kind;
+  }
+
+  test('of a client works once both sides or neither use TLS, and the address is not that of the web port', async () => {
+    const shop = new Shop();
+    const [plain, secure] = [await webReplica({}, { listen: 0 }), await shop.open('hub')];
+    await shop.grant(secure, 'user', 'ann', { grants: { read: [''] } });
+    const tls = shop.tls('user', 'ann');
+    const [atPlain, atSecure, atWeb] = [addressOf(plain), addressOf(secure), new URL(plain.web).host].map((it) => ({
+      endpoints: [it],
+    }));
+    const mistakes = [atSecure, { ...atPlain, tls }, atWeb];
+    const told = await Promise.all(
+      mistakes.map((it) => read(it).catch(({ message, advice }) => `${message}. ${advice}`)),
+    );
+    expect(told).toEqual(
+      [/requires TLS.*library: tls/, /does not use TLS/, /HTTP.*--port/].map((it) => expect.stringMatching(it)),
+    );
+    expect([await read({ ...atSecure, tls }), await read(atPlain)]).toEqual(['absent', 'absent']);
+  });
+
   test('of a device works once its address is that of the web port', async () => {
-    const replica = await webReplica();
-    const page = await httpServer((_, response) => response.end('<html>'));
-    const mistaken = await deviceAt(page.url);
-    await eventually(() => expect(mistaken.status.error?.message).toContain('not the web port'));
+    const replica = await webReplica({}, { listen: 0 });
+    const [atPage, atThrift] = await Promise.all(
+      [(await httpServer((_, response) => response.end('<html>'))).url, `http://${addressOf(replica)}`].map((url) =>
+        deviceAt(url),
+      ),
+    );
+    await eventually(() => expect(atPage.status.error?.message).toContain('not the web port'));
+    await eventually(() => expect(atThrift.status.error?.advice).toContain('the web port'));
+    expect(replica.warnings[0]).toContain('--web');
     await (await deviceAt(replica.web)).synced();
   });
 });

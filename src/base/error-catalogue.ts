@@ -29,7 +29,7 @@ export const CATALOGUE = {
   ERR_TLS: {
     when: 'Only one side of the connection uses TLS, or a certificate was rejected.',
     advice:
-      'Check the certificates and clocks on both sides. docs/operate/clusters.md explains which certificate goes where.',
+      'Check the certificates and clocks on both sides. docs/start/deployment.md explains which certificate goes where.',
   },
   ERR_TIMEOUT: {
     when: 'The request timed out.',

@@ -14,7 +14,7 @@ function commandsOf(name, ...titles) {
   });
 }
 
-const cluster = () => commandsOf('clusters', 'Deploy');
+const cluster = () => blocksOf(pageOf('start/deployment.md'));
 const limited = () => [...cluster(), 'barista limit till --to stock/ --authority certs --wait'];
 const machines = () => commandsOf('clusters', 'Replace a machine', 'Move to another machine', 'Retire a replica');
 const backups = () => commandsOf('backup', 'Back up', 'Verify a backup', 'Restore a cluster');
@@ -22,7 +22,7 @@ const group = () => commandsOf('groups', 'Initialize a group');
 
 test.each([
   ['running a cluster', () => [...cluster(), ...machines()]],
-  ['running a cluster, which is restricted halfway', () => commandsOf('clusters')],
+  ['running a cluster, which is restricted halfway', () => [...cluster(), ...commandsOf('clusters')]],
   ['running a cluster with a restricted replica', () => [...limited(), ...machines()]],
   ['upgrading with a restricted replica', () => [...limited(), ...commandsOf('upgrade')]],
   ['backing up a cluster with a restricted replica', () => [...limited(), ...backups()]],

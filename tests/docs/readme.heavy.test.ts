@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,11 +7,15 @@ import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { CLI } from '../support/barista.js';
 
-/* The README's script and program run here as they are printed. The first block is what CI runs; tests/system/package.long.test.ts installs the package. */
+/* The quickstart's script and the README's program run here as they are printed. The first block is what CI runs; tests/system/package.long.test.ts installs the package. */
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const readme = readFileSync(join(ROOT, 'README.md'), 'utf8');
-const blocks = [...readme.matchAll(/^```(\w*)\n(.*?)^```$/gms)].map(([, language, text]) => ({ language, text }));
+const quickstart = readFileSync(join(ROOT, 'docs/start/quickstart.md'), 'utf8');
+const blocks = [...(readme + quickstart).matchAll(/^```(\w*)\n(.*?)^```$/gms)].map(([, language, text]) => ({
+  language,
+  text,
+}));
 
 function project() {
   const folder = mkdtempSync(join(tmpdir(), 'barista-readme-'));
@@ -26,16 +30,27 @@ function project() {
 
 const run = async (program, args, folder) => (await promisify(execFile)(program, args, { cwd: folder })).stdout;
 
-test('the script prints what the README says', async () => {
+test('the script prints what the quickstart says', async () => {
   const at = blocks.findIndex(({ text }) => text.startsWith('npx barista master'));
   expect(await run('bash', ['-c', blocks[at].text], project())).toBe(blocks[at + 1].text);
 });
 
-test('the scripts of the tutorial pass as the README runs them', async () => {
-  const { text } = blocks.find(({ text }) => text.startsWith('npx barista test'));
+test('the table of ideas names files that exist, and scripts that pass', async () => {
+  const rows = [...readme.matchAll(/^\|[^|]+\| `([^`]+)` \| `([^`]+)` \|$/gm)];
+  expect(rows.length).toBe(9);
+  expect(rows.map(([, file]) => file).filter((file) => !existsSync(join(ROOT, file)))).toEqual([]);
+  const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+  for (const [, , command] of rows) {
+    const [program, first, ...words] = command.split(' ');
+    if (program === 'npm') expect(scripts).toHaveProperty([words[0]]);
+    else if (first === 'barista') expect(await run(process.execPath, [CLI, ...words], ROOT)).toMatch(/^1 passed in/m);
+  }
+});
+
+test('the scripts of the tutorial pass in an installed package', async () => {
   // tests/master/golden.test.ts runs them on real replicas.
-  const simulated = text.split('\n').find((line) => line.includes('--world simulated'));
-  expect(await run('bash', ['-c', simulated], project())).toMatch(/^13 passed in/m);
+  const command = 'npx barista test node_modules/barista/examples/bayou --world simulated';
+  expect(await run('bash', ['-c', command], project())).toMatch(/^13 passed in/m);
 });
 
 test('the program prints what the README says, and ends', async () => {

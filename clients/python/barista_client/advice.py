@@ -5,7 +5,7 @@ from typing import Mapping
 ADVICE: Mapping[str, str] = {
     "ERR_DEP": "Retry shortly, or connect to another replica. The missing writes replicate in the background.",
     "ERR_CONN": "Check the address and that a replica is running there. If the connection was lost, a write may have been applied: check before you retry one that is not idempotent.",
-    "ERR_TLS": "Check the certificates and clocks on both sides. docs/operate/clusters.md explains which certificate goes where.",
+    "ERR_TLS": "Check the certificates and clocks on both sides. docs/start/deployment.md explains which certificate goes where.",
     "ERR_TIMEOUT": "The replica is busy, stalled or unreachable. A write may have been applied: check before you retry one that is not idempotent.",
     "ERR_INVALID_ID": "IDs are 1 to 256 bytes of UTF-8 without control characters.",
     "ERR_INVALID_KEY": "Keys are 1 to 4,096 bytes of UTF-8.",

@@ -25,6 +25,7 @@ const WITH_SERVERS = ['postgres.md', 'react-native.md'];
 
 export const PAGES: readonly Page[] = [
   readPage('quickstart', 'start'),
+  readPage('application', 'start'),
   ...readdirSync(`${FOLDER}guide`)
     .filter((file) => !WITH_SERVERS.includes(file))
     .map((file) => readPage(file.slice(0, -'.md'.length))),

@@ -130,9 +130,9 @@ describe('a long script', () => {
   });
 });
 
-test("the README's picture is that of its script", async () => {
-  const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8');
-  const [, script] = /^npx barista master [^\n]*<<'END'\n(.*?)^END$/ms.exec(readme);
+test("the quickstart's picture is that of its script", async () => {
+  const page = readFileSync(new URL('../../../docs/start/quickstart.md', import.meta.url), 'utf8');
+  const [, script] = /^npx barista master [^\n]*<<'END'\n(.*?)^END$/ms.exec(page);
   // `npm run golden` redraws it.
   await expect((await draw(script)).source).toMatchFileSnapshot('../../../docs/start/first-run.svg');
 });

@@ -17,7 +17,7 @@ const LIFETIME_MS = 240_000;
 /** The promise for the tills of one network. */
 const SEEN_MS = 10_000;
 const PATIENCE = { timeout: 200_000, interval: 200 };
-const MANUAL = pageOf('operate/clusters.md') + pageOf('operate/security.md');
+const MANUAL = pageOf('start/deployment.md') + pageOf('operate/clusters.md');
 
 /** The manual's command that matches, with another ID in place of `till`. */
 function printed(pattern, id = 'till') {

@@ -1,3 +1,4 @@
+import { formatAddress } from '../../base/address.js';
 import { adviceOf, type BaristaError, type ErrorCode } from '../../base/errors.js';
 import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { isUnreachable } from '../../base/retry/failures.js';
@@ -97,8 +98,9 @@ export class Notices {
     const linked = awaitedLinks(core, links.values())
       .filter(({ contact }) => contact.lastError === 'ERR_TLS' || contact.lastError === 'ERR_DENIED')
       .map(({ peer, contact }) => [`replica ${peer}`, contact.lastMessage] as const);
+    const names = new Set([...links.values()].flatMap(({ peer, address }) => [peer, formatAddress(address)]));
     const unmet = [...unmetBecause]
-      .filter(([name, { code }]) => code === 'ERR_TLS' && !links.has(name as ReplicaId))
+      .filter(([name, { code }]) => code === 'ERR_TLS' && !names.has(name))
       .map(([name, { message }]) => [name, message] as const);
     return [...linked, ...unmet].slice(0, NAMED_MAX);
   }

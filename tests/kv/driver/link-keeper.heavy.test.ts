@@ -426,6 +426,19 @@ describe.each([
   });
 });
 
+test('a replica learns that a write has arrived, also if that took longer than a period', () => {
+  const hub = start('hub', []);
+  const till = start('till', [at(hub)]);
+  world.sleep(600_000);
+  exchange(hub, till, 'before');
+  const { pull } = till.driver;
+  till.driver.pull = (request, done) =>
+    pull.call(till.driver, request, (batch) => world.scheduler.after(1_500, () => done(batch)));
+  world.put(till, 'k');
+  world.sleep(6_000);
+  expect(till.driver.observe().peers).toMatchObject([{ lag: { writes: 0 } }]);
+});
+
 describe("an operator's link or unlink", () => {
   const link = (node: Kept, peer: Peer) => {
     const request = { peer: peer.id as NonNullable<Peer['id']>, address: peer.address, incarnation: null };

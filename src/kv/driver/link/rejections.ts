@@ -3,7 +3,7 @@ import type { ErrorCode } from '../../../base/errors.js';
 /** The errors with which a peer that can be reached rejects the link, until an operator acts. */
 const REJECTIONS: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>(['ERR_TLS', 'ERR_NOT_LINKED', 'ERR_DENIED']);
 
-/** The longest interval between attempts that are rejected. Each costs several kilobytes, for its TLS handshake. */
+/** The longest interval between attempts that are rejected. Each costs about 3 kB, for its TLS handshake. */
 export const REJECTED_MS_MAX = 30 * 60_000;
 const FIRST_MS = 250;
 /** At this rate, the interval is a third of the time that all earlier attempts took. */

@@ -58,8 +58,8 @@ export class Schedule<Op> {
   #failingMs = 0;
   /** The number of periodic pulls that the peer has rejected, since it last called or accepted one. */
   #rejections = 0;
-  /** True if the replica has claimed writes since the last tick. */
-  #hasChanged = false;
+  /** True if the replica has new writes that the peer was not known to hold at the last tick. */
+  #isUnconfirmed = false;
   /** The pause that the last pull has earned by finding nothing. */
   #pauseMs = 0;
   #cancelTimer: Cancel | null = null;
@@ -91,7 +91,7 @@ export class Schedule<Op> {
   /** Records that the replica has new writes, which a notice announces. */
   changed(): void {
     this.#idleMs = 0;
-    this.#hasChanged = true;
+    this.#isUnconfirmed = true;
   }
 
   /** Makes both sides pull, because something changed that notices do not announce. */
@@ -125,11 +125,11 @@ export class Schedule<Op> {
   #tick(periodMs: number): void {
     const { context, contact, pusher, hasAll } = this.#parts;
     if (context.settings.heartbeatMs === null || contact.lastError !== null) this.#idleMs = this.#wokenMs = 0;
-    // One pull follows new writes. Its request repeats a notice that was lost, and its reply confirms their arrival.
-    const isUnconfirmed = this.#hasChanged && !hasAll();
-    this.#hasChanged = false;
-    if (this.#sinceSyncMs >= Math.max(isUnconfirmed ? 0 : this.#intervalMs, this.#backoffMs)) {
-      return this.#sync(() => this.#awaitTick(periodMs), isUnconfirmed || !this.#wasPushed);
+    // Pulls follow new writes until they have arrived. A request repeats a lost notice, and a reply confirms the arrival.
+    this.#isUnconfirmed &&= !hasAll();
+    const intervalMs = this.#isUnconfirmed ? Math.min(this.#idleMs / 2, this.#intervalMs) : this.#intervalMs;
+    if (this.#sinceSyncMs >= Math.max(intervalMs, this.#backoffMs)) {
+      return this.#sync(() => this.#awaitTick(periodMs), this.#isUnconfirmed || !this.#wasPushed);
     }
     if (contact.works) pusher.pushIfOwed();
     this.#awaitTick(periodMs);

@@ -18,7 +18,7 @@ async function shop(links: Record<string, string[]>, options = {}) {
     `${folder}/c`,
     'default',
     ids.map((name) => ({ kind: 'replica', name })),
-    1,
+    100,
   );
   const [ports, running] = [{}, new Map()];
   for (const id of ids) ports[id] = await freePort();

@@ -10,7 +10,13 @@ import type {
   UserView,
 } from '../../console/calls.js';
 import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
-import { CATCHING_UP, type LinkStatus, STRANDED_AT, type Status } from '../../kv/core/messages/admin.js';
+import {
+  CATCHING_UP,
+  type LinkStatus,
+  REJECTS_REPLICA,
+  STRANDED_AT,
+  type Status,
+} from '../../kv/core/messages/admin.js';
 import { spanOf } from '../../kv/core/time/clock-notices.js';
 import { formatProgress } from '../kv/client-format.js';
 import { failureOf, generalAdvice } from './failure.js';
@@ -144,11 +150,13 @@ function factsOf({ status, askedAt, answeredAt, clockAheadMs }: Reading, lag: La
     waitsFor: [...new Set([...waitsFor.filter((other) => other !== origin).map(replicaIdOf), ...unmet])],
     clockAheadMs,
     devices,
-    notices: [...notices, ...missing, ...expiryNotices(certificatesEnd), ...(open === true ? [OPEN] : [])],
+    notices: [...notices, ...missing, ...expiryNotices(certificatesEnd, notices), ...(open === true ? [OPEN] : [])],
   };
 }
 
-function expiryNotices(certificatesEnd: number | undefined): readonly string[] {
+/** Replicas up to release 0.4.0 have no such notice of their own. */
+function expiryNotices(certificatesEnd: number | undefined, notices: readonly string[]): readonly string[] {
+  if (notices.some((notice) => notice.includes(REJECTS_REPLICA))) return [];
   if (certificatesEnd === undefined || certificatesEnd - Date.now() > EXPIRY_NOTICE_MS) return [];
   return [`a certificate is valid only until ${new Date(certificatesEnd).toISOString()}: renew it`];
 }

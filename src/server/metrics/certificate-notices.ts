@@ -1,5 +1,5 @@
 import type { ReplicaId } from '../../base/ids.js';
-import type { LinkStatus } from '../../kv/core/messages/admin.js';
+import { type LinkStatus, REJECTS_REPLICA } from '../../kv/core/messages/admin.js';
 import type { Credentials } from '../../net/tls/credentials.js';
 import { EXPIRY_WARNING_MS, type PeerCertificates } from '../../net/tls/peer-certificates.js';
 import { timeText } from '../../net/tls/signer.js';
@@ -60,9 +60,9 @@ function ownNotice(credentials: Own, now: number): string | null {
       ? `Run \`${RENEW}\``
       : 'Give it a new file from `barista invite`';
   if (fault === null) {
-    return `peers and clients will reject this replica when ${whose(credentials)} expires on ${timeText(ends)}. ${remedy}`;
+    return `peers and clients will ${REJECTS_REPLICA} when ${whose(credentials)} expires on ${timeText(ends)}. ${remedy}`;
   }
-  return `peers and clients reject this replica: ${fault}. ${now > ends ? remedy : 'Set the clock'}`;
+  return `peers and clients ${REJECTS_REPLICA}: ${fault}. ${now > ends ? remedy : 'Set the clock'}`;
 }
 
 /** True if a CA expires before the replica's own certificate, so that a renewal of that would not help. */

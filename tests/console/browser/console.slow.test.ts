@@ -216,7 +216,7 @@ describe.skipIf(!hasChromium)('the console', () => {
     await tab.shows('.tile a', ['1 open']);
     await tab.shows('.tile:first-child .warn, .notices li', [
       '1 of 1 up, 1 with notices',
-      /certificate is valid only until/,
+      /its certificate expires on/,
     ]);
     await tab.follow('Keys');
     await tab.shows('[role=alert]', [/^ERR_DENIED/]);

@@ -67,6 +67,9 @@ export const CATCHING_UP = 'this replica is catching up';
 /** A part of the notice of a replica that lacks the stranded writes of a peer. A backup looks for it. */
 export const STRANDED_AT = 'stranded at replica';
 
+/** A part of the notice of a replica whose certificate ends. The console adds its own for replicas that give none. */
+export const REJECTS_REPLICA = 'reject this replica';
+
 export interface Status {
   readonly origin: Origin;
   readonly terms: ClusterTerms;

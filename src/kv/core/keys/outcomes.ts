@@ -1,5 +1,6 @@
 import { deviceOfClient } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
+import type { Folding } from '../../../base/state-machine.js';
 import { isVoid, withdrawerOf } from '../editions/resubmitted.js';
 import type { Fate, WriteName } from '../messages/history.js';
 import type { KeyRules } from '../model/key-rules.js';
@@ -34,9 +35,11 @@ export function outcomesOf<Op, Value>(
   asOf = 0,
   isSure = false,
 ): KeyOutcomes {
-  if (!needsReplay(base, history[0], rules)) return outcomesOver(base, history, rules, asOf, isSure);
+  if (!needsReplay(base, history[0], rules)) {
+    return outcomesOver(base, history, rules, asOf, isSure ? null : new Effects(history, rules));
+  }
   const replay = replayOf(base, history, rules);
-  const all = outcomesOver(replay.base, replay.history, rules, asOf, false);
+  const all = outcomesOver(replay.base, replay.history, rules, asOf, new Effects(replay.history, rules));
   const positions = history.map((write) => positionOf(replay.history, write, rules.order));
   const last = replay.history.findIndex((write) => base !== null && hasSameStamp(write, base));
   return {
@@ -52,115 +55,178 @@ function outcomesOver<Op, Value>(
   history: readonly Write<Op>[],
   rules: KeyRules<Op, Value>,
   asOf: number,
-  isSure: boolean,
+  effects: Effects<Op, Value> | null,
 ): KeyOutcomes {
-  const { machine, order } = rules;
-  /** The base, merged with the late puts and deletes so far. */
-  let compacted = base;
-  const effects = isSure ? null : new Effects(history, rules);
-  /** True after an expired floor or an overwritten put, whose value was dropped. Later operations have no known input. */
-  let isGone = base?.valueDropped === true && !machine.isDelete(base.operation);
-  /** True once a put or delete of the history has taken effect. */
-  let isOverwritten = false;
-  /** True if the previous operation found the value expired, and began no other. */
-  let wasFoundExpired = false;
-  const folding = machine.begin(undefined);
-  if (base !== null) folding.apply(base.operation, base.acceptTime);
+  const replay = new OutcomeReplay(base, history, rules, effects);
+  for (const write of history) replay.add(write);
+  return replay.end(asOf);
+}
+
+/**
+ * Applies the writes of a key in stamp order, and notes the outcome of each. The rule: a write that changes the value is
+ * effective until a put or delete overwrites it, or the value expires.
+ */
+class OutcomeReplay<Op, Value> {
+  readonly #base: Write<Op> | null;
+  readonly #history: readonly Write<Op>[];
+  readonly #rules: KeyRules<Op, Value>;
+  /** Decides which writes take effect; null if all do. */
+  readonly #effects: Effects<Op, Value> | null;
+  readonly #folding: Folding<Op, Value>;
+  readonly #outcomes: Fate[] = [];
+  readonly #overruled = new Set<number>();
+  readonly #restarting = new Set<Write<unknown>>();
+  #ofBase: Fate | null;
+  /** The positions of the writes that are effective so far. */
+  #effectiveAt: number[] = [];
+  /** The writes of each client that did not yield to another. */
+  readonly #takenByClient = new Map<ClientId, Write<Op>[]>();
   /** The last write that changed the value. */
-  let last = base;
-  let ofBase = base === null ? null : EFFECTIVE;
-  const outcomes: Fate[] = [];
-  const overruled = new Set<number>();
-  const restarting = new Set<Write<unknown>>();
-  let effectiveAt: number[] = [];
-  const effective = new Map<ClientId, Write<Op>[]>();
-  const leave = (outcome: Fate): void => {
-    for (const before of effectiveAt) outcomes[before] = outcome;
-    if (ofBase === EFFECTIVE) ofBase = outcome;
-    effectiveAt = [];
-  };
-  const expireBy = (date: number): void => {
-    if (folding.expires === null || folding.expires > date) return;
-    leave(EXPIRED);
-    isGone &&= isOverwritten;
-  };
-  for (const [position, write] of history.entries()) {
-    if (effects !== null) {
-      const own = effective.get(write.client) ?? [];
-      const isOverruled = effects.overrules(write) && !effects.yields(write);
-      if (!effects.take(write) && !isOverruled) {
-        outcomes.push(whyYielded(write, own, history, rules));
-        continue;
-      }
-      own.push(write);
-      effective.set(write.client, own);
-      if (isOverruled) {
-        overruled.add(position);
-        // A write that records its loss no longer says when it was made. The last put may be one that its device had, and
-        // as the winner that would make each of its drafts a conflict. So the winner is the last change by anyone else.
-        const isOfOther = ({ client }: Write<Op>): boolean => deviceOfClient(client) !== deviceOfClient(write.client);
-        const changedAt = effectiveAt.findLast((at) => isOfOther(history[at] as Write<Op>)) ?? -1;
-        const inBase = isOverwritten ? undefined : changesIn(base, rules).findLast(isOfOther);
-        const lastChange = write.overruled === true ? (history[changedAt] ?? inBase) : undefined;
-        const winner = lastChange ?? effects.overrulerOf(write) ?? last;
-        outcomes.push(winner === null ? INAPPLICABLE : { kind: 'overwritten', by: nameOf(winner) });
-        continue;
-      }
-    }
-    if (isVoid(write)) {
-      // The write that overwrote it precedes this copy.
-      outcomes.push({ kind: 'no-effect', rule: 'outdated', by: last === null ? null : nameOf(last) });
-      continue;
-    }
-    if (compacted !== null && isDecidedByBase(compacted, write, rules)) {
-      let isLost = false;
-      if (write.valueDropped !== true && !isIncluded(compacted, write, rules)) {
-        const joined = join(compacted, anchored(write, rules), rules);
-        for (const before of effectiveAt.splice(0)) outcomes[before] = { kind: 'overwritten', by: nameOf(write) };
-        compacted = joined.base;
-        isLost = joined.isInexact;
-        folding.apply(compacted.operation, compacted.acceptTime);
-      }
-      const { anchor } = summaryOf(compacted, rules);
-      isLost ||= anchor !== null && order(write, anchor) < 0;
-      outcomes.push(isLost ? { kind: 'overwritten', by: nameOf(compacted) } : EFFECTIVE);
-      if (!isLost) effectiveAt.push(position);
-      continue;
-    }
-    const date = dateOf(write);
-    const { expires } = folding;
-    if (isGone || machine.isBlind(write.operation)) expireBy(date);
-    if (machine.isBlind(write.operation)) {
-      leave({ kind: 'overwritten', by: nameOf(write) });
-      isGone = write.valueDropped === true;
-      isOverwritten = true;
-    }
-    if (isGone) {
-      // A put without its value still has its expiry, and ends that of the value before it.
-      if (machine.isBlind(write.operation)) folding.apply(write.operation, date);
-      last = write;
-      effectiveAt.push(position);
-      outcomes.push(EFFECTIVE);
-      continue;
-    }
-    const hasChanged = folding.apply(write.operation, date, readingsOf(write, rules));
-    const isExpired = expires !== null && expires <= date;
-    if (isExpired && !wasFoundExpired) restarting.add(write);
-    if (isExpired && hasChanged) leave(EXPIRED);
-    wasFoundExpired = isExpired && !hasChanged;
-    if (folding.lacks !== null) {
-      outcomes.push({ kind: 'unknown', lacks: folding.lacks });
-    } else if (hasChanged) {
-      last = write;
-      effectiveAt.push(position);
-      outcomes.push(EFFECTIVE);
-    } else {
-      const rule = folding.isMet(write.operation, date) ? 'met' : 'inapplicable';
-      outcomes.push({ kind: 'no-effect', rule, by: last === null ? null : nameOf(last) });
-    }
+  #last: Write<Op> | null;
+  /** The base, merged with the late puts and deletes so far. */
+  #compacted: Write<Op> | null;
+  /** True after an expired floor or an overwritten put, whose value was dropped. Later operations have no known input. */
+  #isValueDropped: boolean;
+  /** True once a put or delete of the history has taken effect. */
+  #isBaseOverwritten = false;
+  /** True if the previous operation found the value expired, and began no other. */
+  #wasFoundExpired = false;
+
+  constructor(
+    base: Write<Op> | null,
+    history: readonly Write<Op>[],
+    rules: KeyRules<Op, Value>,
+    effects: Effects<Op, Value> | null,
+  ) {
+    this.#base = this.#compacted = this.#last = base;
+    this.#history = history;
+    this.#rules = rules;
+    this.#effects = effects;
+    this.#ofBase = base === null ? null : EFFECTIVE;
+    this.#isValueDropped = base?.valueDropped === true && !rules.machine.isDelete(base.operation);
+    this.#folding = rules.machine.begin(undefined);
+    if (base !== null) this.#folding.apply(base.operation, base.acceptTime);
   }
-  expireBy(asOf);
-  return { base: ofBase, writes: outcomes, overruled, restarting };
+
+  /** Takes the next write of the history. Each of the three exceptions returns null if it does not apply. */
+  add(write: Write<Op>): void {
+    const outcome =
+      this.#ifYieldedOrOverruled(write) ?? this.#ifVoid(write) ?? this.#ifDecidedByBase(write) ?? this.#apply(write);
+    if (outcome === EFFECTIVE) this.#effectiveAt.push(this.#outcomes.length);
+    this.#outcomes.push(outcome);
+  }
+
+  end(asOf: number): KeyOutcomes {
+    this.#expireBy(asOf);
+    return { base: this.#ofBase, writes: this.#outcomes, overruled: this.#overruled, restarting: this.#restarting };
+  }
+
+  /** The plain rule. */
+  #apply(write: Write<Op>): Fate {
+    const isBlind = this.#rules.machine.isBlind(write.operation);
+    const date = dateOf(write);
+    const { expires } = this.#folding;
+    if (this.#isValueDropped || isBlind) this.#expireBy(date);
+    if (isBlind) {
+      this.#endValue({ kind: 'overwritten', by: nameOf(write) });
+      this.#isValueDropped = write.valueDropped === true;
+      this.#isBaseOverwritten = true;
+    }
+    if (this.#isValueDropped) return this.#applyWithoutValue(write);
+    const hasChanged = this.#folding.apply(write.operation, date, readingsOf(write, this.#rules));
+    this.#noteExpiry(write, { isExpired: expires !== null && expires <= date, hasChanged });
+    const { lacks } = this.#folding;
+    if (lacks !== null) return { kind: 'unknown', lacks };
+    if (hasChanged) {
+      this.#last = write;
+      return EFFECTIVE;
+    }
+    const rule = this.#folding.isMet(write.operation, date) ? 'met' : 'inapplicable';
+    return { kind: 'no-effect', rule, by: this.#lastName };
+  }
+
+  /** Without the value, nothing shows whether a write applied. It counts as effective. */
+  #applyWithoutValue(write: Write<Op>): Fate {
+    // A put without its value still has its expiry, and ends that of the value before it.
+    if (this.#rules.machine.isBlind(write.operation)) this.#folding.apply(write.operation, dateOf(write));
+    this.#last = write;
+    return EFFECTIVE;
+  }
+
+  /** An operation that finds the value expired ends it only if it begins another. */
+  #noteExpiry(
+    write: Write<Op>,
+    { isExpired, hasChanged }: { readonly isExpired: boolean; readonly hasChanged: boolean },
+  ): void {
+    if (isExpired && !this.#wasFoundExpired) this.#restarting.add(write);
+    if (isExpired && hasChanged) this.#endValue(EXPIRED);
+    this.#wasFoundExpired = isExpired && !hasChanged;
+  }
+
+  /** A retry yields to its first copy or to a later write of its client. A device's put loses to one that was made later. */
+  #ifYieldedOrOverruled(write: Write<Op>): Fate | null {
+    const effects = this.#effects;
+    if (effects === null) return null;
+    const own = this.#takenByClient.get(write.client) ?? [];
+    const isOverruled = effects.overrules(write) && !effects.yields(write);
+    if (!effects.take(write) && !isOverruled) return whyYielded(write, own, this.#history, this.#rules);
+    own.push(write);
+    this.#takenByClient.set(write.client, own);
+    if (!isOverruled) return null;
+    this.#overruled.add(this.#outcomes.length);
+    // A write that records its loss no longer says when it was made. The last put may be one that its device had, and
+    // as the winner that would make each of its drafts a conflict. So the winner is the last change by anyone else.
+    const lastChange = write.overruled === true ? this.#lastChangeByOthers(write) : undefined;
+    const winner = lastChange ?? effects.overrulerOf(write) ?? this.#last;
+    return winner === null ? INAPPLICABLE : { kind: 'overwritten', by: nameOf(winner) };
+  }
+
+  #lastChangeByOthers(write: Write<Op>): Write<Op> | undefined {
+    const isOfOther = ({ client }: Write<Op>): boolean => deviceOfClient(client) !== deviceOfClient(write.client);
+    const at = this.#effectiveAt.findLast((position) => isOfOther(this.#history[position] as Write<Op>));
+    if (at !== undefined) return this.#history[at];
+    return this.#isBaseOverwritten ? undefined : changesIn(this.#base, this.#rules).findLast(isOfOther);
+  }
+
+  /** A void copy has no effect: the write that overwrote it precedes it. */
+  #ifVoid(write: Write<Op>): Fate | null {
+    return isVoid(write) ? { kind: 'no-effect', rule: 'outdated', by: this.#lastName } : null;
+  }
+
+  /** A write that arrived after later ones were compacted is joined with the base, since it cannot be applied in order. */
+  #ifDecidedByBase(write: Write<Op>): Fate | null {
+    const rules = this.#rules;
+    if (this.#compacted === null || !isDecidedByBase(this.#compacted, write, rules)) return null;
+    let isLost = false;
+    if (write.valueDropped !== true && !isIncluded(this.#compacted, write, rules)) {
+      const joined = join(this.#compacted, anchored(write, rules), rules);
+      for (const at of this.#effectiveAt.splice(0)) this.#outcomes[at] = { kind: 'overwritten', by: nameOf(write) };
+      this.#compacted = joined.base;
+      isLost = joined.isInexact;
+      this.#folding.apply(joined.base.operation, joined.base.acceptTime);
+    }
+    const { anchor } = summaryOf(this.#compacted, rules);
+    isLost ||= anchor !== null && rules.order(write, anchor) < 0;
+    return isLost ? { kind: 'overwritten', by: nameOf(this.#compacted) } : EFFECTIVE;
+  }
+
+  #expireBy(date: number): void {
+    const { expires } = this.#folding;
+    if (expires === null || expires > date) return;
+    this.#endValue(EXPIRED);
+    this.#isValueDropped &&= this.#isBaseOverwritten;
+  }
+
+  /** Gives this outcome to every write that contributed to the value. */
+  #endValue(outcome: Fate): void {
+    for (const at of this.#effectiveAt) this.#outcomes[at] = outcome;
+    if (this.#ofBase === EFFECTIVE) this.#ofBase = outcome;
+    this.#effectiveAt = [];
+  }
+
+  get #lastName(): WriteName | null {
+    return this.#last === null ? null : nameOf(this.#last);
+  }
 }
 
 /** The writes that a base still has, up to the last one that changed its value. */

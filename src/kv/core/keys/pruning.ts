@@ -13,10 +13,18 @@ import { positionOf, writeAt } from './key-history.js';
 const NOTHING: readonly never[] = [];
 
 /*
- * Pruning. A blind write is pruned by a later one that replaces it (causality.ts), but not across an operation that reads
- * the key. A `total` stays, so that retries can yield to it. `seen` must cover the replacing write, so that a vector never
- * covers a write that is absent along with its replacement. The parts of a batch are pruned together, so that an
- * interrupted transfer delivers all or none.
+ * Pruning. The rule: when a client puts or deletes a key again, its earlier put or delete of that key leaves the log, without
+ * waiting for other replicas. Writes of different clients never prune each other, so that a loser can be listed as a conflict.
+ *
+ * A put or delete is *blind*, since it does not read the key. The exceptions, each with its function:
+ *
+ * - `isPrunable`: other operations stay, and so do totals, and all writes if merges can read other keys.
+ * - `isReplaced`: no write is pruned across an operation, or by a write that `seen` does not cover.
+ * - `standsInFor`: a write stays while it is the only evidence that another was overwritten knowingly.
+ * - `covers`: a write stays if the later one records that it must, as the loser of a conflict or the input of an operation.
+ * - `replacedBatch`: the parts of a batch are pruned together, so that an interrupted transfer delivers all or none.
+ *
+ * `replacedSince` applies the same rule to many new writes in one pass.
  */
 
 /** Which writes a log holds. */
@@ -27,10 +35,47 @@ export interface Holdings {
   readonly order: StampOrder;
 }
 
-/** True if the log has pruned the write with this stamp. Whoever receives its claims then also receives the replacement. */
-export function isPruned<Op>(stamp: AcceptStamp, history: History<Op>, log: Holdings): boolean {
-  if (writeAt(history, stamp, log.order) !== undefined) return false;
-  return log.seen.includes(stamp) && !log.baseVector.includes(stamp);
+/** A test of whether a later write of a history makes an earlier one unnecessary. */
+type StandsIn<Op> = (later: Write<Op>, write: Write<Op>, history: History<Op>, log: Holdings) => boolean;
+
+/** The part of the log that pruning reads. */
+interface PrunedLog<Op, Value> extends Holdings {
+  readonly storage: Pick<ReplicaStorage<Op>, 'run' | 'view'>;
+  readonly rules: KeyRules<Op, Value>;
+}
+
+/** True if a claimed write at or after the position `after` stands in for `write`. */
+function isReplaced<Op, Value>(
+  log: PrunedLog<Op, Value>,
+  write: Write<Op>,
+  history: History<Op>,
+  after: number,
+  standsIn: StandsIn<Op> = standsInFor,
+): boolean {
+  if (!isPrunable(write, log.rules)) return false;
+  for (let at = after; at < history.length; at++) {
+    const later = history.at(at) as Write<Op>;
+    // The puts before an operation are its input.
+    if (!log.rules.machine.isBlind(later.operation)) return false;
+    // Otherwise a vector could cover a write that is absent along with its replacement.
+    if (standsIn(later, write, history, log) && log.seen.includes(later)) return true;
+  }
+  return false;
+}
+
+/** A total stays, so that retries can yield to it. A merge that reads other keys may need any earlier value. */
+function isPrunable<Op, Value>({ operation }: Write<Op>, { machine, readings }: KeyRules<Op, Value>): boolean {
+  return readings === undefined && machine.isBlind(operation) && !machine.isTotal(operation);
+}
+
+/** True if `write` need not be inserted. A batch part is always kept, since other parts may follow. */
+export function isPrunedOnArrival<Op, Value>(
+  log: PrunedLog<Op, Value>,
+  history: History<Op>,
+  position: number,
+  write: Write<Op>,
+): boolean {
+  return write.part !== true && isReplaced(log, write, history, position);
 }
 
 /**
@@ -59,117 +104,10 @@ function namesLacking<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder)
   return namesOf(write).filter((stamp) => !names(later, stamp, true, order));
 }
 
-/** The claimed writes of one client that may replace its earlier ones, as a scan from the end of a history has found them. */
-interface OwnSuccessors<Op> {
-  /** Of the writes that were just added, the one with the highest client time. */
-  readonly added: Write<Op>;
-  /** The nearest later write that stays. If `added` spares it because of a conflict, it still replaces those before it. */
-  nearest: Write<Op>;
-  /** The highest reach of the client's writes that were not just added. Writes below it were candidates for pruning then. */
-  reachedBefore: number;
-}
-
-/**
- * Finds the writes, from the accept time `since` on, that are replaced by new writes at or after `from`. `positions` are
- * their positions, descending. `unclaimed` is the accept time of the first new write that `seen` does not cover. A
- * batch part that was replaced earlier is not returned again.
- */
-export function replacedSince<Op, Value>(
-  history: History<Op>,
-  from: number,
-  log: Holdings,
-  { machine, readings }: KeyRules<Op, Value>,
-  since = 0,
-): { readonly positions: readonly number[]; readonly unclaimed: number | null } {
-  if (readings !== undefined) return { positions: [], unclaimed: null };
-  const { seen, order } = log;
-  const only = history.at(-1);
-  if (only === undefined || history.length === 1) {
-    const isNew = only !== undefined && only.acceptTime >= from && !seen.includes(only);
-    return { positions: [], unclaimed: isNew ? only.acceptTime : null };
-  }
-  const byClient = new Map<ClientId, OwnSuccessors<Op>>();
-  const covered: { readonly at: number; readonly by: Write<Op> }[] = [];
-  let unclaimed: number | null = null;
-  for (let at = history.length - 1; at >= 0; at--) {
-    const write = history.at(at) as Write<Op>;
-    const isAdded = write.acceptTime >= from;
-    const isClaimed = (): boolean => seen.includes(write);
-    if (isAdded && !isClaimed()) unclaimed = write.acceptTime;
-    if ((!isAdded && byClient.size === 0) || write.acceptTime < since) break;
-    if (!machine.isBlind(write.operation)) {
-      // The puts before an operation are its input, and no later put replaces them.
-      if (!isAdded) break;
-      byClient.clear();
-      continue;
-    }
-    const own = byClient.get(write.client);
-    const successors = own === undefined || machine.isTotal(write.operation) ? NOTHING : [own.added, own.nearest];
-    const by = successors.find((later) => covers(later, write, order));
-    // A part of a batch stays until all parts are replaced. It was tried when an earlier write replaced it, and trying it
-    // again with each later write on the key would only cost time.
-    if (by !== undefined && (write.part !== true || write.clientTime >= (own?.reachedBefore ?? 0)))
-      covered.push({ at, by });
-    if (!isClaimed()) continue;
-    if (isAdded && (own === undefined || reachOf(write) > reachOf(own.added))) {
-      byClient.set(write.client, { added: write, nearest: write, reachedBefore: 0 });
-    } else if (own !== undefined) {
-      if (by === undefined) own.nearest = write;
-      if (!isAdded) own.reachedBefore = Math.max(own.reachedBefore, reachOf(write));
-    }
-  }
-  // A name is not needed once its write is pruned, so the earliest writes are decided first.
-  const pruned = new Set<number>();
-  const isGone = (stamp: AcceptStamp): boolean => {
-    const isThere = writeAt(history, stamp, order) !== undefined;
-    return isThere ? pruned.has(positionOf(history, stamp, order)) : isPruned(stamp, history, log);
-  };
-  const positions: number[] = [];
-  for (const { at, by } of covered.reverse()) {
-    const write = history.at(at) as Write<Op>;
-    if (!namesLacking(by, write, order).every(isGone)) continue;
-    positions.push(at);
-    // A part of a batch may have to stay with the others.
-    if (write.part !== true && seen.includes(write)) pruned.add(at);
-  }
-  return { positions: positions.reverse(), unclaimed };
-}
-
-/** A test of whether a later write of a history makes an earlier one unnecessary. */
-type StandsIn<Op> = (later: Write<Op>, write: Write<Op>, history: History<Op>, log: Holdings) => boolean;
-
-/** The part of the log that pruning reads. */
-interface PrunedLog<Op, Value> extends Holdings {
-  readonly storage: Pick<ReplicaStorage<Op>, 'run' | 'view'>;
-  readonly rules: KeyRules<Op, Value>;
-}
-
-/** True if a claimed write at or after the position `after` stands in for `write`. */
-function isReplaced<Op, Value>(
-  log: PrunedLog<Op, Value>,
-  write: Write<Op>,
-  history: History<Op>,
-  after: number,
-  standsIn: StandsIn<Op> = standsInFor,
-): boolean {
-  const { machine, readings } = log.rules;
-  if (readings !== undefined || !machine.isBlind(write.operation) || machine.isTotal(write.operation)) return false;
-  for (let at = after; at < history.length; at++) {
-    const later = history.at(at) as Write<Op>;
-    if (!machine.isBlind(later.operation)) return false;
-    if (standsIn(later, write, history, log) && log.seen.includes(later)) return true;
-  }
-  return false;
-}
-
-/** True if `write` need not be inserted. A batch part is always kept, since other parts may follow. */
-export function isPrunedOnArrival<Op, Value>(
-  log: PrunedLog<Op, Value>,
-  history: History<Op>,
-  position: number,
-  write: Write<Op>,
-): boolean {
-  return write.part !== true && isReplaced(log, write, history, position);
+/** True if the log has pruned the write with this stamp. Whoever receives its claims then also receives the replacement. */
+export function isPruned<Op>(stamp: AcceptStamp, history: History<Op>, log: Holdings): boolean {
+  if (writeAt(history, stamp, log.order) !== undefined) return false;
+  return log.seen.includes(stamp) && !log.baseVector.includes(stamp);
 }
 
 /** The local parts of the batch with this stamp if a claimed write stands in for each; else none. */
@@ -198,6 +136,96 @@ export function isEvidence<Op, Value>(log: PrunedLog<Op, Value>, write: Write<Op
   const history = log.storage.view(write.key);
   if (!isReplaced(log, write, history, positionOf(history, write, log.order) + 1, isOwn)) return false;
   return write.part !== true || replacedBatch(log, write, isOwn).length > 0;
+}
+
+/** The claimed writes of one client that may replace its earlier ones, as a scan from the end of a history has found them. */
+interface OwnSuccessors<Op> {
+  /** Of the writes that were just added, the one with the highest client time. */
+  readonly added: Write<Op>;
+  /** The nearest later write that stays. If `added` spares it because of a conflict, it still replaces those before it. */
+  nearest: Write<Op>;
+  /** The highest reach of the client's writes that were not just added. Writes below it were candidates for pruning then. */
+  reachedBefore: number;
+}
+
+/** The position of a write, and the later write that replaces it. */
+interface Covered<Op> {
+  readonly at: number;
+  readonly by: Write<Op>;
+}
+
+/**
+ * Finds the writes, from the accept time `since` on, that are replaced by new writes at or after `from`. `positions` are
+ * their positions, descending. `unclaimed` is the accept time of the first new write that `seen` does not cover. A
+ * batch part that was replaced earlier is not returned again.
+ */
+export function replacedSince<Op, Value>(
+  history: History<Op>,
+  from: number,
+  log: Holdings,
+  { machine, readings }: KeyRules<Op, Value>,
+  since = 0,
+): { readonly positions: readonly number[]; readonly unclaimed: number | null } {
+  if (readings !== undefined) return { positions: [], unclaimed: null };
+  const { seen, order } = log;
+  const only = history.at(-1);
+  if (only === undefined || history.length === 1) {
+    const isNew = only !== undefined && only.acceptTime >= from && !seen.includes(only);
+    return { positions: [], unclaimed: isNew ? only.acceptTime : null };
+  }
+  const byClient = new Map<ClientId, OwnSuccessors<Op>>();
+  const covered: Covered<Op>[] = [];
+  let unclaimed: number | null = null;
+  for (let at = history.length - 1; at >= 0; at--) {
+    const write = history.at(at) as Write<Op>;
+    const isAdded = write.acceptTime >= from;
+    const isClaimed = (): boolean => seen.includes(write);
+    if (isAdded && !isClaimed()) unclaimed = write.acceptTime;
+    if ((!isAdded && byClient.size === 0) || write.acceptTime < since) break;
+    if (!machine.isBlind(write.operation)) {
+      // The puts before an operation are its input, and no later put replaces them.
+      if (!isAdded) break;
+      byClient.clear();
+      continue;
+    }
+    const own = byClient.get(write.client);
+    const successors = own === undefined || machine.isTotal(write.operation) ? NOTHING : [own.added, own.nearest];
+    const by = successors.find((later) => covers(later, write, order));
+    // A part of a batch stays until all parts are replaced. It was tried when an earlier write replaced it, and trying it
+    // again with each later write on the key would only cost time.
+    if (by !== undefined && (write.part !== true || write.clientTime >= (own?.reachedBefore ?? 0)))
+      covered.push({ at, by });
+    if (!isClaimed()) continue;
+    if (isAdded && (own === undefined || reachOf(write) > reachOf(own.added))) {
+      byClient.set(write.client, { added: write, nearest: write, reachedBefore: 0 });
+    } else if (own !== undefined) {
+      if (by === undefined) own.nearest = write;
+      if (!isAdded) own.reachedBefore = Math.max(own.reachedBefore, reachOf(write));
+    }
+  }
+  return { positions: withoutEvidence(covered.reverse(), history, log).reverse(), unclaimed };
+}
+
+/**
+ * Returns the positions of the candidates that are not the only evidence of a knowing overwrite, as in `standsInFor`. Such evidence
+ * is not needed once the overwritten write is pruned, so pass the earliest candidates first.
+ */
+function withoutEvidence<Op>(candidates: readonly Covered<Op>[], history: History<Op>, log: Holdings): number[] {
+  const { seen, order } = log;
+  const pruned = new Set<number>();
+  const isGone = (stamp: AcceptStamp): boolean => {
+    const isThere = writeAt(history, stamp, order) !== undefined;
+    return isThere ? pruned.has(positionOf(history, stamp, order)) : isPruned(stamp, history, log);
+  };
+  const positions: number[] = [];
+  for (const { at, by } of candidates) {
+    const write = history.at(at) as Write<Op>;
+    if (!namesLacking(by, write, order).every(isGone)) continue;
+    positions.push(at);
+    // A part of a batch may have to stay with the others.
+    if (write.part !== true && seen.includes(write)) pruned.add(at);
+  }
+  return positions;
 }
 
 /*

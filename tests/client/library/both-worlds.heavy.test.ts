@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { describeLong, describeShort, isLong } from '../../support/length.js';
 import { whyNoFileLimit } from '../../system/chaos/disks.js';
@@ -7,7 +8,7 @@ import { runConflictSuite } from './conflict-suite.js';
 import { runErrorSuite } from './error-suite.js';
 import { runMergeSuite } from './merge-suite.js';
 import { runOpeningSuite } from './opening-suite.js';
-import { METHODS } from './reached.js';
+import { isListed, METHODS, TESTED_ELSEWHERE } from './reached.js';
 import { runLibrarySuite } from './suite.js';
 import { runWatchSuite } from './watch-suite.js';
 import { runWireSuite } from './wire-suite.js';
@@ -35,7 +36,15 @@ describe('remote, over the wire', runWireSuite);
 
 /* Runs last: checks what all the suites above covered. */
 describe.each([isLong ? ('remote' as const) : ('embedded' as const)])('%s, all together', (world) => {
-  const { methods, codes } = REACHED[world];
+  const { methods, offered, codes } = REACHED[world];
+
+  test('every method is listed', () => {
+    expect([...offered].filter((method) => !isListed(method))).toEqual([]);
+    for (const [method, file] of Object.entries(TESTED_ELSEWHERE)) {
+      const text = readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8');
+      expect(text.includes(`.${method.split('.')[1]}(`), `${file} calls ${method}`).toBe(true);
+    }
+  });
 
   test('every method was called', () => {
     expect(METHODS.filter((method) => !methods.has(method))).toEqual([]);

@@ -61,6 +61,7 @@ const SESSION: Gives<Session> = {
   watch: 'watch',
   history: null,
   restore: 'write',
+  dismiss: null,
   conflicts: 'conflicts',
   token: null,
 };
@@ -74,6 +75,10 @@ const COLLECTION: Gives<Collection<string>> = {
   delete: 'write',
   merge: 'write',
   watch: 'watch',
+  conflicts: 'conflicts',
+  history: null,
+  restore: 'write',
+  dismiss: null,
 };
 /** Beside those of every collection. */
 const COUNTERS: Gives<Pick<Counters, 'get' | 'increment'>> = { get: null, increment: 'write' };
@@ -90,9 +95,9 @@ const WATCH: Gives<Watch<string>> = {
   [Symbol.asyncDispose]: null,
 };
 
-const SCAN: Gives<Scan<string>> = { [Symbol.asyncIterator]: 'loop' };
-const CONFLICTS: Gives<Conflicts<string>> = { [Symbol.asyncIterator]: 'loop' };
-const WRITE: Gives<WriteProgress> = { replicated: null, stable: null, state: null };
+const SCAN: Gives<Scan<string>> = { toArray: null, [Symbol.asyncIterator]: 'loop' };
+const CONFLICTS: Gives<Conflicts<string>> = { toArray: null, count: null, [Symbol.asyncIterator]: 'loop' };
+const WRITE: Gives<WriteProgress> = { replicated: null, stable: null, state: null, effect: null };
 const LOOP = { next: null, return: null };
 
 const FACES: Readonly<Record<Face, Readonly<Record<string | symbol, Face | null>>>> = {
@@ -110,19 +115,55 @@ const FACES: Readonly<Record<Face, Readonly<Record<string | symbol, Face | null>
 
 const nameOf = (face: Face, method: string | symbol): string => `${face}.${String(method)}`;
 
+/** The methods of an object and of its classes. */
+function methodsOf(object: object): readonly (string | symbol)[] {
+  if (object === null || object === Object.prototype) return [];
+  const isMethod = (name) => typeof Object.getOwnPropertyDescriptor(object, name).value === 'function';
+  const own = Reflect.ownKeys(object).filter((name) => name !== 'constructor' && isMethod(name));
+  return [...own, ...methodsOf(Object.getPrototypeOf(object))];
+}
+
 /** Every method that a program may call in both worlds. */
 export const METHODS: readonly string[] = (Object.keys(FACES) as Face[]).flatMap((face) =>
   Reflect.ownKeys(FACES[face]).map((method) => nameOf(face, method)),
 );
 
+/** The methods that these suites leave to another test, such as those that only one world has. */
+export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
+  'replica.serveDevices': 'tests/server/web/serve-devices.test.ts',
+  'replica.link': 'tests/client/library/embedded.test.ts',
+  'replica.unlink': 'tests/client/library/embedded.test.ts',
+  'replica.status': 'tests/client/library/embedded.test.ts',
+  'replica.initGroup': 'tests/group/sqlite/open-transactions.heavy.test.ts',
+  'replica.foundGroup': 'tests/server/access/reserved.test.ts',
+  'session.attachments': 'tests/server/attachments/library.slow.test.ts',
+  'collection.index': 'tests/client/query/queries.test.ts',
+  'collection.query': 'tests/client/query/queries.test.ts',
+  'collection.count': 'tests/client/query/queries.test.ts',
+  'collection.live': 'tests/client/query/queries.test.ts',
+  'collection.liveCount': 'tests/client/query/queries.test.ts',
+};
+
+/** A protected method, and those that JavaScript gives every generator. */
+const NOT_API = ['collection.writeKey', 'loop.throw', nameOf('loop', Symbol.asyncIterator)];
+
+/** True if a list above has the method. Counters and sets inherit those of every collection. */
+export function isListed(method: string): boolean {
+  const listed = [...METHODS, ...Object.keys(TESTED_ELSEWHERE), ...NOT_API];
+  return listed.includes(method) || listed.includes(method.replace(/^(?:counters|sets)\./, 'collection.'));
+}
+
 /** The methods that the programs of one world called, and the error codes that they got. */
 export class Reached {
   readonly methods = new Set<string>();
   readonly codes = new Set<ErrorCode>();
+  /** The methods that the objects really have. Tests are not type-checked, so only this shows a method that is not listed. */
+  readonly offered = new Set<string>();
 
   /** A proxy that records every call to the object and to the objects that it returns. */
   through<T>(face: Face, given: T): T {
     if (typeof given !== 'object' || given === null) return given;
+    for (const name of methodsOf(given)) this.offered.add(nameOf(face, name));
     return new Proxy(given, {
       get: (target, name) => {
         const value: unknown = Reflect.get(target, name, target);

@@ -7,6 +7,7 @@ import { newFileError, systemCodeOf } from '../../base/file-error.js';
 import { baseIdOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { printable } from '../../base/printable.js';
 import { flushName } from '../../disk/node/flush-output.js';
+import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import { isLoopback } from '../../net/compression.js';
 import { type Authority, authorityIn, endOf } from '../../net/tls/authority.js';
@@ -54,6 +55,7 @@ export async function handleInvite(request: ClientRequest, task: InviteTask): Pr
   const { protocol: _, history = 'pruned', ...shared } = terms;
   const invited = { settings: { id: task.replica, ...shared, history }, peers: peersOf(request, statuses, task) };
   const tls = credentialsOf(task, request.tls) as ClientTlsOptions;
+  warnIfUnlinked(statuses, task.replica as ReplicaId);
   return withReplica({ ...request, at: request.at.slice(0, 1), tls }, (replica) =>
     invite(replica, { ...request, tls }, task, authority, invited),
   );
@@ -148,6 +150,17 @@ function peersOf({ at }: ClientRequest, statuses: readonly Status[], task: Invit
     );
   }
   return peers;
+}
+
+/** A status does not list unlinked peers. But a retired replica keeps its link until an operator removes that. */
+function warnIfUnlinked(statuses: readonly Status[], id: ReplicaId): void {
+  for (const status of statuses) {
+    if (!retiredPeersOf(status).has(id) || status.links.some(({ peer }) => peer === id)) continue;
+    const at = replicaIdOf(status.origin);
+    printMessage(
+      `if replica ${id} was unlinked at ${at}, it joins only after you run there: barista link ${shellWord(`${id}=HOST:PORT`)}`,
+    );
+  }
 }
 
 /** The order of a replica's keys is that of their certificates' beginnings, which count whole seconds. */

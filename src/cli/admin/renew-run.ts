@@ -1,4 +1,5 @@
 import type { X509Certificate } from 'node:crypto';
+import type { Address } from '../../base/address.js';
 import { messageOf, toBaristaError } from '../../base/errors.js';
 import { baseIdOf, compareIds, isQuarantineId, replicaIdOf } from '../../base/ids.js';
 import { printable } from '../../base/printable.js';
@@ -6,7 +7,7 @@ import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import type { AcceptStamp } from '../../kv/core/model/write.js';
 import { type Authority, authorityIn, endOf } from '../../net/tls/authority.js';
-import { firstExpiry } from '../../net/tls/chain.js';
+import { firstExpiry, issuersOf } from '../../net/tls/chain.js';
 import { fileNameOf } from '../../net/tls/folder.js';
 import { BEGINS_EARLIER_MS, certify } from '../../net/tls/issue.js';
 import { timeText } from '../../net/tls/signer.js';
@@ -30,6 +31,18 @@ export interface RenewTask {
   readonly waitMs: number | null;
 }
 
+interface Renewal {
+  readonly id: string;
+  readonly stamp: AcceptStamp;
+  /** When the new certificate, or a CA above it, expires. */
+  readonly ends: number;
+  /** True if a certificate for a replaced key is still valid, so that the replica may be running with that key. */
+  readonly hasOlderKey: boolean;
+}
+
+/** The number of replicas that are asked concurrently whether they have adopted their certificates. */
+const ASKED_MAX = 32;
+
 /** Executes `barista certs renew`. */
 export async function handleRenew(request: ClientRequest, task: RenewTask): Promise<number> {
   const { timeoutMs } = request;
@@ -42,26 +55,34 @@ export async function handleRenew(request: ClientRequest, task: RenewTask): Prom
     const revoked = new Set(records.filter((it) => it.kind === 'replica' && isEmpty(it.grants)).map((it) => it.name));
     const issued = await issuedCertificates(task.authority, authority, replica, timeoutMs);
     const { members, retired } = membersOf(status);
-    let last: AcceptStamp | null = null;
+    const renewals: Renewal[] = [];
     for (const id of [...new Set([...members, ...retired, ...issued.keys()])].sort(compareIds)) {
-      const earlier = ofNewestKey(issued.get(id) ?? [], Date.now());
+      const all = issued.get(id) ?? [];
+      const earlier = ofNewestKey(all, Date.now());
       const absence = members.has(id) ? null : retired.has(id) ? 'retired' : 'not a member';
       const skipped = revoked.has(id) ? 'revoked' : absence;
       if (skipped !== null) await showLines([`skipped ${printable(id)}: ${skipped}`]);
       else if (earlier.length === 0) problems.push(unknownKeyProblem(id, task.authority));
       // It could not receive a renewal, which would only hide it from the next run of this command.
       else if (lastExpiry(earlier) < Date.now()) problems.push(expiredProblem(id, lastExpiry(earlier)));
-      else last = await renew(replica, timeoutMs, task, authority, id, earlier);
+      else {
+        const hasOlderKey = lastExpiry(all.filter((one) => !earlier.includes(one))) > Date.now();
+        renewals.push({ id, hasOlderKey, ...(await renew(replica, timeoutMs, task, authority, id, earlier)) });
+      }
     }
     warnOfAuthority(authority, task.days);
     for (const problem of problems) printMessage(problem);
-    if (last === null) return;
-    if (task.waitMs === null)
-      return printMessage(
-        'each replica adopts its certificate when it next syncs, and one of release 0.4.0 or earlier after its upgrade',
-      );
-    await awaitChange(replica, { timeoutMs, waitMs: task.waitMs }, last, revoked, OFFLINE_ADVICE);
-    printMessage('all replicas have received their certificates');
+    const last = renewals.at(-1);
+    if (last === undefined) return;
+    if (task.waitMs === null) {
+      for (const renewal of renewals) warnOfOlderKey(renewal);
+      return printMessage('each replica adopts its certificate when it next syncs; --wait checks that');
+    }
+    await awaitChange(replica, { timeoutMs, waitMs: task.waitMs }, last.stamp, revoked, OFFLINE_ADVICE);
+    const unadopted = await adoptionProblems(request, task, status, renewals);
+    for (const problem of unadopted) printMessage(problem);
+    problems.push(...unadopted);
+    if (problems.length === 0) printMessage('all replicas have received their certificates');
   });
   return problems.length === 0 ? 0 : 1;
 }
@@ -85,14 +106,14 @@ async function renew(
   authority: Authority,
   id: string,
   earlier: readonly X509Certificate[],
-): Promise<AcceptStamp> {
+): Promise<Pick<Renewal, 'stamp' | 'ends'>> {
   const { publicKey, validFrom } = earlier[0] as X509Certificate;
   // A renewal that began before the key's first certificate would make the key older than one that it has replaced.
   const validity = { from: Math.max(Date.now() - BEGINS_EARLIER_MS, Date.parse(validFrom)), until: endOf(task.days) };
   const certificate = certify(clusterOf(authority), { kind: 'replica', name: id }, publicKey, validity, authority);
   const stamp = await publish(replica, timeoutMs, authority, id, certificate).catch((thrown) => {
     const error = toBaristaError(thrown);
-    const advice = 'If that replica runs release 0.4.0 or earlier, upgrade it, or name another with --at.';
+    const advice = 'If the release of that replica lacks this command, upgrade it, or name another with --at.';
     throw error.code === 'ERR_DENIED' ? error.advised(advice) : error;
   });
   try {
@@ -104,7 +125,46 @@ async function renew(
   const [before, until] = [lastExpiry(earlier), Date.parse(certificate.validTo)];
   const longer = before > until ? `; it keeps the one that is valid until ${timeText(before)}` : '';
   await showLines([`renewed ${printable(id)} until ${timeText(until)}${longer}`]);
-  return stamp;
+  return {
+    stamp,
+    ends: firstExpiry([certificate, ...(issuersOf([certificate], authority.trusted, Date.now()) ?? [])]),
+  };
+}
+
+/** Names the replicas that have received a certificate, and yet do not use it. Only the asked one and its peers have known addresses. */
+async function adoptionProblems(
+  request: ClientRequest,
+  task: RenewTask,
+  { origin, at, links }: Status & { readonly at: Address },
+  renewals: readonly Renewal[],
+): Promise<readonly string[]> {
+  const known = [{ peer: replicaIdOf(origin), address: at }, ...links];
+  const problemOf = async (renewal: Renewal): Promise<readonly string[]> => {
+    const address = known.find(({ peer }) => baseIdOf(peer) === renewal.id)?.address;
+    const status = address && (await statusForAuthority({ ...request, at: [address] }, task).catch(() => undefined));
+    if (status === undefined || baseIdOf(replicaIdOf(status.origin)) !== renewal.id) {
+      warnOfOlderKey(renewal);
+      return [];
+    }
+    const { certificatesEnd = 0 } = status;
+    if (certificatesEnd >= renewal.ends) return [];
+    const remedy = renewal.hasOlderKey
+      ? 'Give it the newest invitation or certificate for its ID'
+      : 'Upgrade it, or update its ca.crt';
+    return [
+      `replica ${renewal.id} has not adopted its renewal, and stops syncing on ${timeText(certificatesEnd)}. ${remedy}`,
+    ];
+  };
+  const problems: string[] = [];
+  for (let from = 0; from < renewals.length; from += ASKED_MAX) {
+    problems.push(...(await Promise.all(renewals.slice(from, from + ASKED_MAX).map(problemOf))).flat());
+  }
+  return problems;
+}
+
+function warnOfOlderKey({ id, hasOlderKey }: Renewal): void {
+  if (hasOlderKey)
+    printMessage(`replica ${id} has had several keys. It must run with its newest invitation or certificate`);
 }
 
 function lastExpiry(certificates: readonly X509Certificate[]): number {

@@ -179,7 +179,7 @@ export class LinkKeeper {
   #linkBack(request: LinkRequest, done: Done<void>): void {
     const { peer, incarnation } = request;
     if (this.#cut.has(peer)) {
-      const message = `an operator unlinked replica ${this.#id} from replica ${peer}, and only an operator can link them again`;
+      const message = `an operator unlinked replica ${this.#id} from replica ${peer}, and only an operator can link them again, with barista link`;
       return done(fail(new BaristaError('ERR_NOT_LINKED', message)));
     }
     const link = this.#parts.driver.linkTo(peer);

@@ -86,7 +86,10 @@ export function checkAgreement(
     if (given[name] === undefined || given[name] === settings[name]) continue;
     const unit = name === 'retryWindowMs' ? ' ms' : '';
     const message = `${nameOf(name)} is ${given[name]}${unit}, but the invitation has ${settings[name]}${unit}`;
-    throw new BaristaError('ERR_OPTION', message, { advice: `Remove ${nameOf(name)}: the invitation sets it.` });
+    const other = name === 'id' ? ' Another ID needs its own file from `barista invite`.' : '';
+    throw new BaristaError('ERR_OPTION', message, {
+      advice: `Remove ${nameOf(name)}: the invitation sets it.${other}`,
+    });
   }
 }
 

@@ -169,6 +169,18 @@ test('a refused invitation changes nothing', async () => {
   expect(await state()).toEqual(before);
 });
 
+test('the invitation of a retired and unlinked ID gives advice that works', async () => {
+  const { local, open, path, depot, signed, joinAs } = await invitedShop();
+  await (await joinAs('till')).close();
+  const atDepot = (words) =>
+    local(`${words} --at ${addressOf(depot)} --tls-cert certs/replica-depot.crt --timeout 60s`);
+  for (const words of ['retire till', 'unlink till']) expect(await atDepot(words)).toMatchObject({ status: 0 });
+  expect((await signed('invite till --out next.invite')).error).toContain('barista link till=HOST:PORT');
+  const till = await open({ join: path('next.invite') });
+  await atDepot(`link till=${addressOf(till)}`);
+  await expect.poll(() => valueAt(till, 'till/hello')).toBe('world');
+});
+
 test('an invited replica follows the rotation of the CA without a restart', async () => {
   const { path, local, depot, signed, joinAs } = await invitedShop();
   const till = await joinAs('till', { dataDir: path('till') });

@@ -118,12 +118,15 @@ test('only the newest key of an ID is renewed, also from an outdated copy of the
   const first = await joinAs('till');
   cpSync(path('certs'), path('copy'), { recursive: true });
   const next = await invite('till', '--days 100', 'next.invite');
-  expect(await signed('certs renew --wait', 'copy')).toMatchObject({ status: 0 });
+  expect((await signed('certs renew', 'copy')).error).toMatch(/replica till has had several keys/);
+  const unadopted = expect.stringMatching(/replica till has not adopted its renewal.*newest invitation/);
+  expect(await signed('certs renew --wait', 'copy')).toMatchObject({ status: 1, error: unadopted });
   expect(await daysLeft(first)).toBe(100);
   expect(await noticesOf(first)).toMatch(/certified another key/);
   await first.close();
   const second = await open({ join: next });
   await expect.poll(() => daysLeft(second)).toBe(730);
+  await expect.poll(async () => (await signed('certs renew --wait')).status).toBe(0);
   expect(await noticesOf(second)).not.toMatch(/certified another key/);
 });
 

@@ -24,7 +24,8 @@ const NOTHING: readonly never[] = [];
  * - `covers`: a write stays if the later one records that it must, as the loser of a conflict or the input of an operation.
  * - `replacedBatch`: the parts of a batch are pruned together, so that an interrupted transfer delivers all or none.
  *
- * `replacedSince` applies the same rule to many new writes in one pass.
+ * `replacedSince` applies the same rule to many new writes in one pass. A *total* is the compacted result of several writes. A write is
+ * *claimed* if the version vector `seen` covers it. causality.ts defines what a write *names*, *spares* and *reaches*.
  */
 
 /** Which writes a log holds. */

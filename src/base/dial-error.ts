@@ -1,4 +1,4 @@
-import type { Address } from './address.js';
+import { type Address, isSameAddress } from './address.js';
 import { BaristaError, isError } from './errors.js';
 
 /** No connection to an address could be opened. */
@@ -11,9 +11,9 @@ export class DialError extends BaristaError {
   }
 
   /** True if the error, or one of its causes, is a failure to connect to this address. */
-  static isFor(error: Error, { host, port }: Address): boolean {
+  static isFor(error: Error, address: Address): boolean {
     for (let cause: unknown = error; isError(cause); cause = cause.cause) {
-      if (cause instanceof DialError) return cause.#address.host === host && cause.#address.port === port;
+      if (cause instanceof DialError) return isSameAddress(cause.#address, address);
     }
     return false;
   }

@@ -1,6 +1,7 @@
 import type { Server } from 'node:net';
 import { type Address, formatAddress } from '../base/address.js';
-import { BaristaError, isError, messageOf } from '../base/errors.js';
+import { BaristaError, messageOf } from '../base/errors.js';
+import { systemCodeOf } from '../base/file-error.js';
 
 /** Starts listening. Resolves to the bound address, with the actual port if 0 was requested. */
 export async function listenAt(server: Server, { host, port }: Address): Promise<Address> {
@@ -15,7 +16,7 @@ export async function listenAt(server: Server, { host, port }: Address): Promise
 /** Converts a failure to listen into a coded error. */
 export function startError(host: string, port: number, cause: unknown): BaristaError {
   const reason = messageOf(cause);
-  if (isError(cause) && 'code' in cause && cause.code === 'EADDRINUSE') {
+  if (systemCodeOf(cause) === 'EADDRINUSE') {
     const advice =
       'Another process is listening there, perhaps this replica. Stop it, or choose another port (0 picks a free one).';
     return new BaristaError('ERR_PORT_IN_USE', `${formatAddress({ host, port })} is in use`, { cause, advice });

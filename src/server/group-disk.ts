@@ -1,7 +1,8 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { BaristaError, isError, messageOf, toBaristaError } from '../base/errors.js';
+import { BaristaError, messageOf, toBaristaError } from '../base/errors.js';
+import { systemCodeOf } from '../base/file-error.js';
 import type { Log } from '../base/log.js';
 import { type Done, fail, promised, succeed } from '../base/outcome.js';
 import { setAside } from '../disk/node/set-aside.js';
@@ -45,7 +46,7 @@ export class FileGroupDisk implements GroupDisk {
       // They differ if the directory was opened with --new-incarnation since the member wrote this file.
       return reopenedAs === this.#reopenedAs ? identity : { dormant: 'copy', ...identity };
     } catch (thrown) {
-      if (isError(thrown) && 'code' in thrown && thrown.code === 'ENOENT') return null;
+      if (systemCodeOf(thrown) === 'ENOENT') return null;
       const message = `${path} cannot be read: ${messageOf(thrown)}`;
       throw new BaristaError('ERR_CORRUPT', message, { cause: thrown, advice: LOST });
     }

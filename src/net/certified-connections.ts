@@ -76,8 +76,8 @@ function faultOf(peer: Peer, credentials: Credentials, now: number): string | nu
 }
 
 /**
- * True if another replica warns of the end of a certificate that this one has since replaced. Only a new connection shows
- * it the replacement.
+ * True if the peer saw an expiring certificate that has since been renewed. It keeps warning of the expiry until a new
+ * handshake presents the renewal.
  */
 function isOutdated({ shown, presented: { own: before } }: Peer, { own }: Credentials, now: number): boolean {
   if (before === own || before === null || own === null) return false;

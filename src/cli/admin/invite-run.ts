@@ -117,7 +117,7 @@ async function restrict(
     (await listRecords(replica, timeoutMs, null, tls)).filter(({ record }) => record.kind === 'replica');
   const before = (await list()).find(({ record }) => record.name === id)?.record;
   if (before !== undefined && isEmpty(before.grants)) {
-    const advice = `Invite another ID. To admit every certificate of this one again: barista limit ${shellWord(id)} --lift.`;
+    const advice = `Invite another ID. To lift the revocation, which also readmits its old certificates: barista limit ${shellWord(id)} --lift.`;
     throw new BaristaError('ERR_DENIED', `replica ${printable(id)} is revoked`, { advice });
   }
   if (prefixes !== null) {

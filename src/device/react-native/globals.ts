@@ -10,7 +10,7 @@ const NEEDS: readonly Need[] = [
     'react-native-get-random-values',
     'react-native-get-random-values',
   ],
-  // This one is first, because the next package would install a decoder that lacks `fatal`.
+  // This entry precedes fast-text-encoding, which would otherwise install a decoder that lacks `fatal`.
   ['TextDecoder with the option fatal', decodesStrictly, '@bacons/text-decoder', '@bacons/text-decoder/install'],
   ['TextEncoder', () => new TextEncoder().encode('\xe9').length === 2, 'fast-text-encoding', 'fast-text-encoding'],
   ['atob and btoa', () => atob(btoa('a')) === 'a', 'core-js', "core-js/stable/atob' and 'core-js/stable/btoa"],

@@ -54,7 +54,7 @@ export class SqliteStorage implements DeviceStorage {
   attachDevice({ name, user, reconnect }: StorageOwner): Promise<void> {
     const connection = this.#connection;
     const { identity } = connection;
-    // A `close` that is under way comes first.
+    // The task is queued behind any pending `close`.
     return connection.inTurn(async () => {
       if (inUse.has(identity)) {
         const advice = 'Close that device first, as useDevice does, or give each device a database of its own.';
@@ -62,7 +62,7 @@ export class SqliteStorage implements DeviceStorage {
       }
       inUse.add(identity);
       try {
-        // Another storage may have destroyed the tables since this one was closed.
+        // While this instance was closed, another may have dropped the tables.
         await this.#prepare();
         await this.#claim(name, user);
         const stop = this.#foreground(reconnect);

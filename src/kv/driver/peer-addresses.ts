@@ -17,7 +17,7 @@ export class PeerAddresses {
   #latest: Address | undefined;
   /** The address to try first. */
   #first: Address | undefined;
-  /** The addresses of another peer, which was found at an address of this one. */
+  /** Addresses to try after a suspected swap: those of the replica that answered at this peer's address. */
   #guesses: readonly Address[] = [];
   /** By address: the number of rejected attempts, and the time of the next. */
   readonly #rejected = new Map<string, { readonly count: number; readonly until: number }>();

@@ -76,7 +76,7 @@ export class Candidates {
   get notices(): readonly string[] {
     if (this.#parts.clock.now() - this.#fullAt > NOTICE_MS) return [];
     return [
-      `discovery links no more replicas, because this one has ${DISCOVERY_LINKS_MAX} links. Retire the replicas that are gone, or link others with barista link`,
+      `discovery links no more replicas, because this replica has ${DISCOVERY_LINKS_MAX} links. Retire the replicas that are gone, or link others with barista link`,
     ];
   }
 

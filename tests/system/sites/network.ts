@@ -60,7 +60,7 @@ export class Machine {
     if (cidr !== null) this.configure(`ip address add ${cidr} dev ${name}`);
   }
 
-  /** Plugs a new interface of `machine` into a switch of this one. Returns the name of the switch's port. */
+  /** Plugs a new interface of `machine` into a switch on this machine. Returns the name of the switch's port. */
   plug(machine, switchName, cidr, { device = 'eth0', gateway = null } = {}) {
     const port = `port${this.#ports++}`;
     this.configure(`ip link add name ${port} type veth peer name ${device} netns ${machine.pid}

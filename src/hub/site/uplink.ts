@@ -16,11 +16,11 @@ import { FeedUpdate } from './feed-update.js';
 import { appliedOf, type Heads, markerOf, needsUpdate } from './feeds.js';
 import { HISTORY_KEY, historyOf, type SiteHistory } from './history.js';
 import { HubView } from './hub-view.js';
+import { LagTracker } from './lag-tracker.js';
 import { LocalStore } from './local-store.js';
 import { PageSize } from './page-size.js';
 import { Recovery } from './recovery.js';
 import { Sender, type SenderParts } from './sender.js';
-import { Standing } from './standing.js';
 import type { State } from './state-codec.js';
 
 const FIRST_RETRY_MS = 100;
@@ -72,7 +72,7 @@ export class Uplink {
   readonly #store: LocalStore;
   readonly #downloads: Downloads;
   readonly #uploadSize: PageSize;
-  readonly #standing: Standing;
+  readonly #lag: LagTracker;
   /** Null until the hub has answered. */
   #view: HubView | null = null;
   /** The history as the hub stores it, and the page at which it was read. */
@@ -110,7 +110,7 @@ export class Uplink {
     this.#store = new LocalStore(driver, system.newId(), system.now);
     this.#downloads = new Downloads(link, system.steady);
     this.#uploadSize = new PageSize(system.steady);
-    this.#standing = new Standing(this.#store, system.steady, pace.takeoverMs);
+    this.#lag = new LagTracker(this.#store, system.steady, pace.takeoverMs);
     driver.keepsExpired = (base) => this.#keepsExpired(base);
     link.onWake = () => {
       this.#refreshAt = 0;
@@ -184,7 +184,7 @@ export class Uplink {
       return true;
     }
     if (failure !== undefined) throw failure;
-    this.#noteStanding();
+    this.#updateLag();
     // The status should not wait for the next regular report.
     if (this.#reported !== summaryOf(this.#report())) this.#refreshSoon(this.#parts.pace.lingerMs);
     return false;
@@ -220,9 +220,9 @@ export class Uplink {
     this.#refreshAt = system.steady() + pace.reportMs;
     const { core } = this.#store;
     const own = this.#view === null ? null : this.#report();
-    const caughtUpWith = this.#standing.isCaughtUp ? this.#view?.position.page : undefined;
+    const caughtUpWith = this.#lag.isCaughtUp ? this.#view?.position.page : undefined;
     const report = own && { ...own, caughtUpWith, seen: core.seen().sorted(), members: core.status.members };
-    const wantsPeers = this.#standing.isLacking;
+    const wantsPeers = this.#lag.isLacking;
     const askedAt = system.steady();
     const { head } = await link.call({ call: 'state', report, wantsPeers });
     const { position, heads, prefixes, peers = null } = head;
@@ -236,16 +236,16 @@ export class Uplink {
     this.#view = view;
     this.#heads = new Map(heads);
     this.#peers = peers;
-    this.#standing.heard(askedAt, hasMoved);
+    this.#lag.heard(askedAt, hasMoved);
     if (!view.align()) return this.#standBy();
-    this.#noteStanding();
+    this.#updateLag();
     // A replica that had all writes has sent the last page, so it will send those of this one too.
     const isRelieved = hasMoved && !this.#isLastSender && view.cursor.isMerging !== true;
     const canContinue = this.#sender?.continues(view) ?? true;
     if (!canContinue || isRelieved) this.#standBy();
-    // A replica without peers may recover at once, but `judge` needs the hub's list of replicas, which this call omitted.
-    if (this.#standing.isLacking && !wantsPeers && core.membership.alone) this.#refreshSoon();
-    const { problem } = this.#standing.judge(view, this.#peers);
+    // A replica without peers may recover at once, but `nextAction` needs the hub's list of replicas, which this call omitted.
+    if (this.#lag.isLacking && !wantsPeers && core.membership.alone) this.#refreshSoon();
+    const { problem } = this.#lag.nextAction(view, this.#peers);
     if (problem !== null && problem.message !== this.#warned) this.#warn(problem);
     this.#warned = problem?.message ?? null;
   }
@@ -269,8 +269,8 @@ export class Uplink {
   }
 
   /** Takes note of the present work, and wakes up when it is overdue. */
-  #noteStanding(): void {
-    const dueAt = this.#standing.note(this.#view as HubView, this.#heads);
+  #updateLag(): void {
+    const dueAt = this.#lag.update(this.#view as HubView, this.#heads);
     if (dueAt !== null) this.#refreshAt = Math.min(this.#refreshAt, dueAt);
   }
 
@@ -286,7 +286,7 @@ export class Uplink {
       return false;
     }
     if (this.#sender === null) {
-      if (!this.#isLastSender && !this.#standing.mustTakeOver(view)) return false;
+      if (!this.#isLastSender && !this.#lag.mustTakeOver(view)) return false;
       this.#sender = this.#newSender(view);
     }
     const begun = system.steady();
@@ -298,7 +298,7 @@ export class Uplink {
     if (progress.kind !== 'sent') return progress.kind !== 'idle';
     this.#view = progress.view;
     this.#history = { history: progress.view.history, page: progress.view.position.page };
-    this.#standing.sent(begun);
+    this.#lag.sent(begun);
     this.#smallPageAt = progress.isSmall ? system.steady() : null;
     if (!progress.isLast) return true;
     // A feed may have waited for this replica to become the sender.
@@ -329,7 +329,7 @@ export class Uplink {
 
   #mayUpdate(view: HubView): boolean {
     const { isReadable } = this.#store.core.reader.claimed;
-    const isInCharge = this.#sender !== null || this.#isLastSender || this.#standing.areFeedsOverdue;
+    const isInCharge = this.#sender !== null || this.#isLastSender || this.#lag.areFeedsOverdue;
     const isFree = isReadable && this.#recovery === null && !this.#isFeedAtHub && !view.isStranger;
     return isInCharge && isFree && needsUpdate(this.#store, this.#heads);
   }
@@ -368,10 +368,10 @@ export class Uplink {
   async #recover(view: HubView): Promise<boolean> {
     if (view.lacking().size === 0) this.#recovery = null;
     else if (this.#recovery === null && this.#store.core.reader.claimed.isReadable) {
-      const { verdict } = this.#standing.judge(view, this.#peers);
+      const { kind } = this.#lag.nextAction(view, this.#peers);
       // With `link`, a peer should bring the writes. But the site's feeds stand still until this replica has the entries
       // that the peer has applied, so it then takes them from the hub.
-      if (verdict === 'recover' || (verdict === 'link' && this.#isFeedAtHub))
+      if (kind === 'recover' || (kind === 'link' && this.#isFeedAtHub))
         this.#recovery = new Recovery(this.#store, view);
     }
     const recovery = this.#recovery;
@@ -418,7 +418,7 @@ export class Uplink {
   /** The problems that a page does not solve. */
   get #problem(): BaristaError | null {
     const failed = this.#errors.get('feed') ?? this.#errors.get('recover') ?? this.#sender?.problem;
-    return failed ?? (this.#view === null ? null : this.#standing.judge(this.#view, this.#peers).problem);
+    return failed ?? (this.#view === null ? null : this.#lag.nextAction(this.#view, this.#peers).problem);
   }
 
   #report(backlog = this.#backlog, error = this.#errors.get('send') ?? this.#problem): Report {
@@ -426,7 +426,7 @@ export class Uplink {
     const problem = error === null ? null : `${error.message}. ${error.advice}`.slice(0, PROBLEM_LENGTH_MAX);
     const applied = [...this.#heads.keys()].map((feed) => [feed, appliedOf(this.#store, feed)] as const);
     const isSending = this.#sender !== null;
-    return { replica, origin, isSending, backlog, applied, problem, lagMs: this.#standing.lagMs };
+    return { replica, origin, isSending, backlog, applied, problem, lagMs: this.#lag.lagMs };
   }
 
   #pageReport(backlog: number, cursor: SiteCursor): Report {

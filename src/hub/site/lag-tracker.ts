@@ -7,22 +7,23 @@ import type { HubView } from './hub-view.js';
 import { Lag } from './lag.js';
 import type { LocalStore } from './local-store.js';
 
-export interface Judgement {
+/** What a replica does about the writes that the hub has and it lacks. */
+export interface NextAction {
   /**
    * - `wait`: the replica lacks nothing, or the writes may still be on their way.
    * - `link`: another replica has the writes, and should pass them on.
    * - `recover`: only the hub is known to have them.
    * - `stop`: the replica must not take them from the hub.
    */
-  readonly verdict: 'wait' | 'link' | 'recover' | 'stop';
+  readonly kind: 'wait' | 'link' | 'recover' | 'stop';
   readonly problem: BaristaError | null;
 }
 
-const WAIT: Judgement = { verdict: 'wait', problem: null };
+const WAIT: NextAction = { kind: 'wait', problem: null };
 
 /** Tracks how long a replica and its hub have been missing each other's data, and says when the replica must act. */
-export class Standing {
-  /** True if the replica lacked writes of the hub when it was last noted. */
+export class LagTracker {
+  /** True if the replica lacked writes of the hub at the last update. */
   isLacking = false;
   readonly #store: LocalStore;
   readonly #steady: () => number;
@@ -35,9 +36,9 @@ export class Standing {
   #positionAt = 0;
   #headsAt = 0;
   #movedAt = Number.NEGATIVE_INFINITY;
-  /** Whether nothing was missing at the last note, and the replica's vector at that time. */
+  /** Whether nothing was missing at the last update, and the replica's vector at that time. */
   #isCaughtUp = false;
-  #notedSeen: VersionVector | null = null;
+  #seenAtUpdate: VersionVector | null = null;
 
   constructor(store: LocalStore, steady: () => number, patienceMs: number) {
     this.#store = store;
@@ -52,9 +53,9 @@ export class Standing {
     return Math.max(1, Math.ceil(this.#steady() - Math.min(...(times as number[]))));
   }
 
-  /** True if nothing was missing at the last note, and the replica has no newer writes. */
+  /** True if nothing was missing at the last update, and the replica has no newer writes. */
   get isCaughtUp(): boolean {
-    return this.#isCaughtUp && this.#notedSeen?.dominates(this.#store.core.seen()) === true;
+    return this.#isCaughtUp && this.#seenAtUpdate?.dominates(this.#store.core.seen()) === true;
   }
 
   get areFeedsOverdue(): boolean {
@@ -73,16 +74,16 @@ export class Standing {
     this.#positionAt = begunAt;
   }
 
-  /** Takes note of the present work. Returns the next monotonic time at which some becomes overdue, if there is one. */
-  note(view: HubView, heads: Heads): number | null {
+  /** Records the present work. Returns the next monotonic time at which some becomes overdue, if there is one. */
+  update(view: HubView, heads: Heads): number | null {
     const store = this.#store;
     const now = this.#steady();
     const { core } = store;
     const lacking = view.lacking();
     const { cursor, merged } = view;
     const isTidy = cursor.seen !== null && !cursor.mustSweep && (merged === null || lacking.size > 0);
-    this.#notedSeen = core.seen();
-    this.#sending.note(now, this.#notedSeen, (seen) => isTidy && view.seen.dominates(seen));
+    this.#seenAtUpdate = core.seen();
+    this.#sending.note(now, this.#seenAtUpdate, (seen) => isTidy && view.seen.dominates(seen));
     this.#receiving.note(this.#positionAt, cursor.reached, (reached) =>
       [...lacking].every((origin) => core.exchange.holds({ origin, acceptTime: reached.get(origin) })),
     );
@@ -107,7 +108,7 @@ export class Standing {
   }
 
   /** Decides what to do about the writes that the replica lacks. `peers` is null if they are not known yet. */
-  judge(view: HubView, peers: readonly Peer[] | null): Judgement {
+  nextAction(view: HubView, peers: readonly Peer[] | null): NextAction {
     const lacking = view.lacking();
     if (lacking.size === 0 || peers === null) return WAIT;
     const { core } = this.#store;
@@ -115,7 +116,7 @@ export class Standing {
     // The only replica of a site has gone back. Nobody else can deliver its writes.
     const isAlone =
       core.membership.alone && !view.isStranger && peers.every((it) => it.replica === id && !it.isConcurrent);
-    if (isAlone && core.exchange.mayMerge) return { verdict: 'recover', problem: null };
+    if (isAlone && core.exchange.mayMerge) return { kind: 'recover', problem: null };
     if (!this.#isOverdue(this.#receiving)) return WAIT;
     const seen = core.seen();
     const holders = peers.filter((peer) =>
@@ -123,14 +124,14 @@ export class Standing {
     );
     const present = holders.find(({ silentMs }) => silentMs < this.#patienceMs);
     // A replica with no origin in common with the hub is either the replacement of a lost one, or of another cluster with
-    // the same name. A lost replica would not have reported since. Recovering from a rival would mix two sites' data.
-    const rival = view.isStranger ? holders.find(({ isConcurrent }) => isConcurrent) : undefined;
-    if (rival !== undefined) {
-      const message = `two clusters use the name ${terms.cluster}: replica ${id} has no history in common with replica ${rival.replica}, and sends nothing`;
+    // the same name. A lost replica would not have reported since. Recovering from the other cluster would mix two sites' data.
+    const foreign = view.isStranger ? holders.find(({ isConcurrent }) => isConcurrent) : undefined;
+    if (foreign !== undefined) {
+      const message = `two clusters use the name ${terms.cluster}: replica ${id} has no history in common with replica ${foreign.replica}, and sends nothing`;
       const advice =
         'If they are one site, link them. If they are two, give one a cluster name and a site of its own. If replica ' +
-        `${rival.replica} is gone, run \`barista hub forget\` for it.`;
-      return { verdict: 'stop', problem: new BaristaError('ERR_HUB', message, { advice }) };
+        `${foreign.replica} is gone, run \`barista hub forget\` for it.`;
+      return { kind: 'stop', problem: new BaristaError('ERR_HUB', message, { advice }) };
     }
     if (present !== undefined) {
       // An earlier incarnation has only just stopped.
@@ -138,15 +139,15 @@ export class Standing {
       const message = `replica ${id} lacks writes that replica ${present.replica} and the hub have`;
       const advice = 'The hub receives the writes of both. Check the link between them with `barista status`.';
       return {
-        verdict: core.exchange.mayMerge ? 'link' : 'stop',
+        kind: core.exchange.mayMerge ? 'link' : 'stop',
         problem: new BaristaError('ERR_HUB', message, { advice }),
       };
     }
-    if (core.exchange.mayMerge) return { verdict: 'recover', problem: null };
+    if (core.exchange.mayMerge) return { kind: 'recover', problem: null };
     const from = [...new Set([...lacking].map(replicaIdOf))].join(', ');
     const message = `replica ${id} lacks writes of ${from} that the hub has, and its permissions are restricted`;
     const advice = 'Give --hub to an unrestricted replica, which recovers them.';
-    return { verdict: 'stop', problem: new BaristaError('ERR_HUB', message, { advice }) };
+    return { kind: 'stop', problem: new BaristaError('ERR_HUB', message, { advice }) };
   }
 
   get #lags(): readonly Pick<Lag<never>, 'doneAt' | 'openSince'>[] {

@@ -6,7 +6,8 @@ import { newPageId } from '../engine.js';
 import { DEFAULT_PACE } from '../limits.js';
 import { HubLink } from './link.js';
 import type { HubOptions } from './options.js';
-import { type System, Uplink } from './uplink.js';
+import { Uplink } from './uplink.js';
+import type { System } from './uplink-schedule.js';
 
 const SYSTEM: System = {
   now: () => Date.now(),

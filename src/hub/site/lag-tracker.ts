@@ -19,6 +19,16 @@ export interface NextAction {
   readonly problem: BaristaError | null;
 }
 
+/** The hub's answer to a call of `state`. */
+interface Answer {
+  /** The monotonic time of the call. */
+  readonly askedAt: number;
+  /** True if the hub is at another page than before. */
+  readonly hasMoved: boolean;
+  /** Null if the call did not ask for them. */
+  readonly peers: readonly Peer[] | null;
+}
+
 const WAIT: NextAction = { kind: 'wait', problem: null };
 
 /** Tracks how long a replica and its hub have been missing each other's data, and says when the replica must act. */
@@ -39,6 +49,8 @@ export class LagTracker {
   /** Whether nothing was missing at the last update, and the replica's vector at that time. */
   #isCaughtUp = false;
   #seenAtUpdate: VersionVector | null = null;
+  /** The other replicas, while this one lacks writes; else null. */
+  #peers: readonly Peer[] | null = null;
 
   constructor(store: LocalStore, steady: () => number, patienceMs: number) {
     this.#store = store;
@@ -62,8 +74,8 @@ export class LagTracker {
     return this.#isOverdue(this.#feeding);
   }
 
-  /** Records the answer to a call that was made at this monotonic time. */
-  heard(askedAt: number, hasMoved: boolean): void {
+  heard({ askedAt, hasMoved, peers }: Answer): void {
+    this.#peers = peers;
     this.#positionAt = askedAt;
     this.#headsAt = askedAt;
     if (hasMoved) this.#movedAt = askedAt;
@@ -72,6 +84,11 @@ export class LagTracker {
   /** Records that a page of this replica, which was begun at this time, has committed. */
   sent(begunAt: number): void {
     this.#positionAt = begunAt;
+  }
+
+  /** Records that the replica has recovered the writes that it lacked. */
+  recovered(): void {
+    this.#peers = null;
   }
 
   /** Records the present work. Returns the next monotonic time at which some becomes overdue, if there is one. */
@@ -107,8 +124,9 @@ export class LagTracker {
     return this.#isOverdue(this.#sending) && !isOnItsWay;
   }
 
-  /** Decides what to do about the writes that the replica lacks. `peers` is null if they are not known yet. */
-  nextAction(view: HubView, peers: readonly Peer[] | null): NextAction {
+  /** Decides what to do about the writes that the replica lacks. It waits until the hub has listed the peers. */
+  nextAction(view: HubView): NextAction {
+    const peers = this.#peers;
     const lacking = view.lacking();
     if (lacking.size === 0 || peers === null) return WAIT;
     const { core } = this.#store;

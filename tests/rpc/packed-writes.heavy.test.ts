@@ -204,9 +204,9 @@ test.each([
   expect(verdictOf(() => withPackedDates([write], Uint8Array.from(bytes)))).toMatch(expected);
 });
 
-test('what a write spares comes back as it was, and must precede the write', () => {
+test('the time up to which a write keeps its own comes back as it was, and must precede the write', () => {
   const write = { origin: 'a#1', acceptTime: 9, client: 'c', clientTime: 1, key: 'k', operation: { kind: 'delete' } };
-  const writes = [write, { ...write, spares: 4 }];
+  const writes = [write, { ...write, keepsOwnWritesUpTo: 4 }];
   expect(withPackedSpared([write, write], packSpared(writes))).toEqual(writes);
   expect(verdictOf(() => withPackedSpared([write], Uint8Array.of(0, 9)))).toMatch(/^ERR_PROTOCOL/);
 });

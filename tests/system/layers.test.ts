@@ -268,6 +268,13 @@ describe('the source tree', () => {
     expect(checked.flatMap(({ text }) => text.split('\n').filter(isParallel))).toEqual([]);
   });
 
+  test('no call in the rules of keys and conflicts passes a bare boolean', () => {
+    const rules = sources.filter(({ path }) => /^src\/kv\/core\/(?:keys|conflicts)\//.test(path));
+    expect(rules.length).toBeGreaterThan(20);
+    const bare = ({ text }) => withoutComments(text).match(/.*[(,]\s*(?:true|false)\s*[,)].*/g) ?? [];
+    expect(rules.flatMap(bare)).toEqual([]);
+  });
+
   test('no file is part of an import cycle, even through types', () => {
     expect(cyclesOf(new Map(sources.map(({ path, imports }) => [path, imports])))).toEqual([]);
   });

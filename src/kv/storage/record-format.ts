@@ -109,7 +109,7 @@ const HAS_OVER_TOO = 8;
 const HAS_SUMMARY = 16;
 const HAS_EXTENSION = 32;
 const HAS_DATE = 64;
-const HAS_SPARES = 128;
+const KEEPS_OWN_WRITES = 128;
 
 /** The entry of the key within the change that `encodeFirst` made. */
 export function entryOfFirst({ bytes, start, end }: BytesPart): BytesPart {
@@ -365,13 +365,17 @@ export class RecordFormat<Op> {
     writer.time(write.acceptTime);
     writer.text(write.client);
     writer.time(write.clientTime);
-    const { over, overToo, spares, valueDropped, summary, date } = write;
+    const { over, overToo, keepsOwnWritesUpTo, valueDropped, summary, date } = write;
     const bound = boundOf(write);
     const hasOver = (over === undefined ? 0 : HAS_OVER) + (overToo === undefined ? 0 : HAS_OVER_TOO);
     const summarized = summary === undefined ? 0 : HAS_SUMMARY + (hasExtension(summary) ? HAS_EXTENSION : 0);
     const times = (bound === undefined ? 0 : HAS_AFTER) + (date === undefined ? 0 : HAS_DATE);
     const knows =
-      times + hasOver + (spares === undefined ? 0 : HAS_SPARES) + (valueDropped ? VALUE_DROPPED : 0) + summarized;
+      times +
+      hasOver +
+      (keepsOwnWritesUpTo === undefined ? 0 : KEEPS_OWN_WRITES) +
+      (valueDropped ? VALUE_DROPPED : 0) +
+      summarized;
     const flags = (write.resubmitted === true ? RESUBMITTED : 0) + (write.part === true ? PART : 0);
     writer.number(2 * this.#codec.kindOf(write.operation) + flags + (knows === 0 ? 0 : KNOWS));
     writer.bytes(this.#codec.bodyOf(write.operation));
@@ -382,7 +386,7 @@ export class RecordFormat<Op> {
     if (over !== undefined) this.#writeOver(writer, write.acceptTime, over);
     if (overToo !== undefined) writer.number(overToo.length);
     for (const stamp of overToo ?? []) this.#writeOver(writer, write.acceptTime, stamp);
-    if (spares !== undefined) writer.number(write.acceptTime - spares);
+    if (keepsOwnWritesUpTo !== undefined) writer.number(write.acceptTime - keepsOwnWritesUpTo);
     if (summary === undefined) return;
     writeSummary(writer, summary, (origin) => writer.number(this.#dictionary.ordinalOf(origin)));
     if ((knows & HAS_EXTENSION) !== 0) writeExtension(writer, summary);
@@ -400,7 +404,7 @@ export class RecordFormat<Op> {
     if ((knows & HAS_AFTER) !== 0) setBound(write, write.client, acceptTime - reader.number());
     if ((knows & HAS_OVER) !== 0) write.over = this.#readOver(reader, acceptTime);
     if ((knows & HAS_OVER_TOO) !== 0) write.overToo = this.#readOverToo(reader, acceptTime);
-    if ((knows & HAS_SPARES) !== 0) write.spares = acceptTime - reader.number();
+    if ((knows & KEEPS_OWN_WRITES) !== 0) write.keepsOwnWritesUpTo = acceptTime - reader.number();
     if ((knows & VALUE_DROPPED) !== 0) write.valueDropped = true;
     if ((knows & HAS_SUMMARY) !== 0) write.summary = this.#readSummary(reader, (knows & HAS_EXTENSION) !== 0);
   }
@@ -432,7 +436,7 @@ export class RecordFormat<Op> {
     if ((knows & HAS_AFTER) !== 0) reader.number();
     if ((knows & HAS_OVER) !== 0) this.#readOver(reader, 0);
     if ((knows & HAS_OVER_TOO) !== 0) this.#readOverToo(reader, 0);
-    if ((knows & HAS_SPARES) !== 0) reader.number();
+    if ((knows & KEEPS_OWN_WRITES) !== 0) reader.number();
     if ((knows & HAS_SUMMARY) !== 0) this.#readSummary(reader, (knows & HAS_EXTENSION) !== 0);
   }
 

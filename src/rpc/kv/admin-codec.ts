@@ -251,8 +251,7 @@ const logEntry: Codec<Write<KvOperation>> = structOf<Write<KvOperation>>('LogEnt
     ({ origin, acceptTime }, client, clientTime, key, operation, resubmitted, part, replaced) => {
       const write = marked(
         { origin, acceptTime, client, clientTime, key, operation },
-        resubmitted === true,
-        part === true,
+        { resubmitted: resubmitted === true, part: part === true },
       );
       return replaced === true ? { ...write, valueDropped: true } : write;
     },

@@ -73,20 +73,23 @@ export function withPackedDates(
   });
 }
 
-/** Like `packDates`, for the accept times up to which the writes spare earlier ones. */
+/** Like `packDates`, for the accept times up to which the writes keep earlier ones of their clients. */
 export function packSpared(writes: readonly Write<unknown>[]): Uint8Array | null {
-  return packNumbers(writes, ({ acceptTime, spares }) => (spares === undefined ? undefined : acceptTime - spares));
+  return packNumbers(writes, ({ acceptTime, keepsOwnWritesUpTo }) =>
+    keepsOwnWritesUpTo === undefined ? undefined : acceptTime - keepsOwnWritesUpTo,
+  );
 }
 
-/** Adds to the writes the accept times in `bytes`, up to which they spare earlier ones. */
+/** Adds to the writes the accept times in `bytes`, up to which they keep earlier ones of their clients. */
 export function withPackedSpared(
   writes: readonly Write<KvOperation>[],
   bytes: Uint8Array,
 ): readonly Write<KvOperation>[] {
   return withPackedNumbers(writes, bytes, 'spared time', (write, distance) => {
-    const spares = write.acceptTime - distance;
-    if (spares < 1) throw malformed(`a write at ${write.acceptTime} refers to the invalid time ${spares}`);
-    return withCausality(write, { spares });
+    const keepsOwnWritesUpTo = write.acceptTime - distance;
+    if (keepsOwnWritesUpTo < 1)
+      throw malformed(`a write at ${write.acceptTime} refers to the invalid time ${keepsOwnWritesUpTo}`);
+    return withCausality(write, { keepsOwnWritesUpTo });
   });
 }
 

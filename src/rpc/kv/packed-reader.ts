@@ -102,7 +102,7 @@ class PackedReader {
       field = 'operation';
       const operation = this.#operation();
       const write: Write<KvOperation> = { origin, acceptTime, client, clientTime, key, operation };
-      return flags === 0 ? write : marked(write, flags % 2 === 1, flags >= PACKED_PART);
+      return flags === 0 ? write : marked(write, { resubmitted: flags % 2 === 1, part: flags >= PACKED_PART });
     } catch (thrown) {
       throw located(thrown, `.${field}`);
     }

@@ -65,7 +65,7 @@ const state = fc.oneof(
 const base = fc.oneof(
   write,
   fc.tuple(write, time).map(([one, date]) => ({ ...one, date })),
-  write.map((one) => ({ ...one, spares: Math.ceil(one.acceptTime / 2) })),
+  write.map((one) => ({ ...one, keepsOwnWritesUpTo: Math.ceil(one.acceptTime / 2) })),
   write.map((one) => ({ ...one, resubmitted: true as const })),
   fc.tuple(write, summaryOf(origin)).map(([last, summary]) => ({ ...last, summary })),
 );

@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import { deviceClientOf, MARK_KEYS, TAGS } from '../../../src/base/device-id.js';
-import { losersOf } from '../../../src/kv/core/conflicts/losers.js';
+import { findLosers } from '../../../src/kv/core/conflicts/losers.js';
 import { yieldsTo } from '../../../src/kv/core/keys/effects.js';
 import { cursorBehindLoser } from '../../../src/kv/core/messages/conflict.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
@@ -280,11 +280,10 @@ export class World {
     const isEarly = (key) =>
       replica.status.base > 0 && [...replica.log(null)].some((it) => it.key === key && !seen.includes(it));
     for (const key of ['k', 'l'].filter((it) => !isEarly(it))) {
-      const losers = losersOf(
+      const losers = findLosers(
         null,
         writes.filter((it) => it.key === key),
         rules,
-        false,
       );
       const whole = losers
         .filter(({ write }) => this.#isExact(key, write))

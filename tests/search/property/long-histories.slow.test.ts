@@ -88,7 +88,7 @@ test.each([0, 2, 30])('what is kept of a long history folds as the whole does, w
       const same = storage
         .history(KEY)
         .filter(({ client, clientTime }) => client === some.client && clientTime === some.clientTime);
-      expect(long.named(KEY, some.client, some.clientTime).writes).toEqual(same);
+      expect(long.copiesOf(KEY, some.client, some.clientTime).writes).toEqual(same);
     }
   }
 });

@@ -192,7 +192,7 @@ export class Integration<Op, Value> {
     this.#isRefillShort ||= isAccepted && writes.some((write) => this.#isPassedOver(write));
     log.insertAllReceived(this.#validOnly(writes), {
       isRepair: isAccepted || transfers.refilledBy(peer).length > 0,
-      unnamed: editions.isMixed ? batch.seen : null,
+      unrecorded: editions.isMixed ? batch.seen : null,
       paged: incoming.paged,
     });
     const first = writes.find((stamp) => !log.seen.includes(stamp));

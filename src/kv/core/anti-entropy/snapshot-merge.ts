@@ -141,11 +141,11 @@ function takeRemote<Op, Value>(
   // A client sent an increment to the peer and retried it here. The peer has compacted its copy, so the local one would
   // have nothing to yield to, and count again. The base names it, for third replicas that have it too.
   for (const write of [...storage.history(entry.key)]) {
-    const isNamed = isRepeat(entry, write);
+    const isPredecessor = isRepeat(entry, write);
     const isRetry = (floor !== null && isRetryOf(floor, write, rules)) || isFarRetry(entry, write, rules);
-    if (!isNamed && !isRetry) continue;
+    if (!isPredecessor && !isRetry) continue;
     log.drop(write);
-    if (!isNamed && !isBlind(write.operation)) base = withRepeat(base, write, rules);
+    if (!isPredecessor && !isBlind(write.operation)) base = withRepeat(base, write, rules);
   }
   if (entry.summary?.trail !== undefined) return { base, floor, writes };
   // The peer has compacted these operations. If its base does not include one, that had no effect there, and must not be
@@ -187,11 +187,11 @@ function listLoser<Op, Value>(
   if (rules.machine.isDelete(loser.operation)) return;
   const winner = (isLocal ? remote.floor : local.floor) ?? base;
   // A peer whose own transfer was interrupted holds the winner without claiming what that overwrote. Only the winner's
-  // name for the loser then shows that it was an ordinary update.
-  const isNamed = loser.summary === undefined && winner.over !== undefined && hasSameStamp(winner.over, loser);
+  // predecessor then shows that it was an ordinary update.
+  const isPredecessor = loser.summary === undefined && winner.over !== undefined && hasSameStamp(winner.over, loser);
   const [ofWinner, ofLoser] = isLocal ? [remote, local] : [local, remote];
   // A side that claims both writes has compared them, and lists the conflict if there is one.
-  if (isNamed || ofWinner.judged.includes(loser)) return;
+  if (isPredecessor || ofWinner.judged.includes(loser)) return;
   const claimsBoth = ofLoser.judged.includes(loser) && ofLoser.judged.includes(winner);
   // But the loser's side may claim a winner that was pruned before it got there. A claim of the winner without the loser
   // proves the conflict, so it is listed unless the loser's side may have compacted its dismissal.
@@ -217,7 +217,7 @@ function replaceBase<Op, Value>(
     const isJudgedByPeer = theirs.includes(write) && log.order(write, base) <= 0;
     if (isJudgedByPeer) continue;
     // The base may be a put P that is also in the local log, before this write. P leaves the log when the snapshot is claimed, and with it the
-    // evidence of a conflict between the two, so that is recorded now. But a write that names nothing may simply have
+    // evidence of a conflict between the two, so that is recorded now. But a write without predecessors may simply have
     // overwritten P, if this replica had P. And if P has left the log already, its conflicts were recorded then.
     const hasReliableNames = write.over !== undefined || log.options.areMembersCurrent();
     const isJudgedNow = hasReliableNames && log.get(base) !== undefined;

@@ -85,7 +85,7 @@ export function buildBase<Op, Value>(
     const last = trail.at(-1);
     if (last === undefined) return floor && withRepeats(floor, floor, repeats, rules);
     whole ??= previous === undefined ? null : extended(previous, repeats, rules);
-    whole ??= applyAll(floor, trail, rules, true) as Write<Op>;
+    whole ??= applyAll(floor, trail, rules, { keepsAbsence: true }) as Write<Op>;
     const base = withTrail(withRepeats(whole, floor, repeats, rules), { floor, writes: trail }, last.acceptTime, rules);
     const bytes = trailBytesOf(base);
     const room = limits.trailBytesMax + (floor === null ? 0 : machine.sizeOf(floor.operation));
@@ -111,7 +111,7 @@ function extended<Op, Value>(
 ): Write<Op> | null {
   const names = new Set(repeats.map(nameStamp));
   const isNew = (write: Write<Op>): boolean => !names.has(nameStamp(write)) && !isDismissal(write, rules);
-  return applyAll(base && withoutTrail(base), added.filter(isNew), rules, true);
+  return applyAll(base && withoutTrail(base), added.filter(isNew), rules, { keepsAbsence: true });
 }
 
 function isDismissal<Op, Value>({ operation }: Write<Op>, { machine }: KeyRules<Op, Value>): boolean {
@@ -128,7 +128,7 @@ function withoutRepeats<Op, Value>(
   const kept = writes.filter((write) => {
     if (known.size > 0 && known.has(nameStamp(write))) return false;
     // An operation before the floor still cancels its retry after it.
-    if (effects.takeName(write)) return !isIncluded(floor, write, rules) && !isDismissal(write, rules);
+    if (effects.takeAmongOwn(write)) return !isIncluded(floor, write, rules) && !isDismissal(write, rules);
     known.set(nameStamp(write), stampOf(write));
     return false;
   });
@@ -184,20 +184,20 @@ function thinned<Op, Value>(
   if (kept.size === writes.length) return writes;
   const fewer = writes.filter((write) => kept.has(write));
   // Size limits and the order of fields can still make a difference, and a replay must give the same bytes.
-  const a = applyAll(floor, writes, rules, true);
-  const b = applyAll(floor, fewer, rules, true);
+  const a = applyAll(floor, writes, rules, { keepsAbsence: true });
+  const b = applyAll(floor, fewer, rules, { keepsAbsence: true });
   return a !== null && b !== null && machine.equal(a.operation, b.operation) ? fewer : writes;
 }
 
 /**
  * Applies operations that read their key to `start`, and returns the resulting base. Operations without effect count
- * too, since a late write could give them one. If they leave the key absent, they count only if `isKept`.
+ * too, since a late write could give them one. If they leave the key absent, they count only with `keepsAbsence`.
  */
 function applyAll<Op, Value>(
   start: Write<Op> | null,
   writes: readonly Write<Op>[],
   rules: KeyRules<Op, Value>,
-  isKept = false,
+  { keepsAbsence = false }: { readonly keepsAbsence?: boolean } = {},
 ): Write<Op> | null {
   if (writes.length === 0) return start;
   const { machine, order } = rules;
@@ -219,7 +219,7 @@ function applyAll<Op, Value>(
       // An expiry acts as a delete.
       const anchor = anchorOfExpiry(expires, last ?? write, afterExpiry?.summary ?? summary, write, order);
       summary = { ...NO_WRITES, anchor, isInexact: isLate };
-      for (const idle of afterExpiry?.writes ?? []) summary = withWrite(summary, idle, rules, false);
+      for (const idle of afterExpiry?.writes ?? []) summary = withWrite(summary, idle, rules, { isEffective: false });
     }
     if (isExpired && !isEffective) {
       afterExpiry ??= { summary, writes: [] };
@@ -227,16 +227,16 @@ function applyAll<Op, Value>(
     } else afterExpiry = null;
     if (isLate && isEffective && !commutes(initial, write.operation, machine))
       summary = { ...summary, isInexact: true };
-    summary = withWrite(summary, write, rules, isEffective);
+    summary = withWrite(summary, write, rules, { isEffective });
     if (isEffective) {
       hasChanged = true;
       part = part ?? write.part;
     }
   }
-  if (afterExpiry !== null && !isKept) summary = afterExpiry.summary;
+  if (afterExpiry !== null && !keepsAbsence) summary = afterExpiry.summary;
   const folded = fold.folded();
   assert(folded?.kind !== 'unknown', 'only computable values are compacted');
-  if (summary === initial || (folded === null && !isKept)) return start;
+  if (summary === initial || (folded === null && !keepsAbsence)) return start;
   if (start !== null && !hasChanged) return withCausality(start, { summary });
   const last = fold.last ?? (writes[0] as Write<Op>);
   return totalOf(last, machine.total(folded?.value, folded?.expires ?? null), summary, part);

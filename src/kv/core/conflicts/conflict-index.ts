@@ -1,7 +1,7 @@
 import type { Fields } from '../../../base/fields.js';
 import { compareKeys, type Origin } from '../../../base/ids.js';
 import type { Archive } from '../bases/archive.js';
-import { names, replaces } from '../keys/causality.js';
+import { hasRecordedPredecessor, replaces } from '../keys/causality.js';
 import { mayBeOverruled } from '../keys/effects.js';
 import { type ValueUnder, writeAt } from '../keys/key-history.js';
 import type { WindowedLog } from '../keys/key-window.js';
@@ -15,7 +15,7 @@ import { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, nameStamp, type StampOrder, type Write, type WriteId } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
 import type { Ledger } from './ledger.js';
-import { conflictOf, losersOf, retractedBy, withInputs } from './losers.js';
+import { conflictOf, findLosers, retractedBy, withInputs } from './losers.js';
 import { lostFieldsOf } from './lost-fields.js';
 import { tailOf } from './tail.js';
 
@@ -40,7 +40,7 @@ interface IndexedLog<Op, Value> extends WindowedLog<Op, Value> {
   readonly limits: CoreLimits;
   readonly archive: Archive<Op>;
   readonly ledger: Ledger<Op, Value>;
-  readonly options: { readonly namesOverwritten: (origin: Origin) => boolean };
+  readonly options: { readonly recordsPredecessors: (origin: Origin) => boolean };
   readonly seen: VersionVector;
   readonly formerStamps: VersionVector;
   readonly baseTime: number;
@@ -67,7 +67,7 @@ interface KeyConflicts {
  * Keeps the conflicts of all keys, so that listing them does not read the log. A change that may cause a conflict marks its
  * key, which is judged in the background or by the next listing. An ordinary update marks nothing.
  *
- * Only two things are stored: the names of the keys with conflicts in the log, and the vector `judged`.
+ * Only two things are stored: the keys with conflicts in the log, and the vector `judged`.
  */
 export class ConflictIndex<Op, Value> {
   readonly #log: IndexedLog<Op, Value>;
@@ -77,9 +77,9 @@ export class ConflictIndex<Op, Value> {
   /** The keys to judge again once more writes are claimed. */
   readonly #unclaimed = new Set<string>();
   #claims = 0;
-  /** The keys whose names are stored. */
+  /** The keys that are stored as contested. */
   readonly #stored = new Set<string>();
-  /** The judged keys whose names may have to be stored or removed. */
+  /** The judged keys whose stored record may have to be added or removed. */
   readonly #unstored = new Set<string>();
   /** Each conflict among the writes that this covers is on a stored key. */
   #judged: VersionVector;
@@ -143,7 +143,7 @@ export class ConflictIndex<Op, Value> {
     const log = this.#log;
     this.#unsaved += 1;
     for (const { key } of log.dependentsOf(write.key, write)) this.#mark(key, 0);
-    // Dropping a value replaces a claimed write by its name, and changes no conflict.
+    // Dropping a value replaces a claimed write by a stub, and changes no conflict.
     if (this.#isUpdate(write, position) || (write.valueDropped === true && log.seen.includes(write))) return;
     if (this.#judged.includes(write)) this.rewritten(write.key);
     else this.#mark(write.key, write.acceptTime);
@@ -162,7 +162,7 @@ export class ConflictIndex<Op, Value> {
   /** Notes a change that a walk through the new writes would not find after a restart. */
   rewritten(key: string): void {
     if (this.#log.storage.view(key).length === 0) return this.removed(key);
-    this.#store(key, true);
+    this.#store(key);
     this.#mark(key, 0);
   }
 
@@ -210,7 +210,8 @@ export class ConflictIndex<Op, Value> {
       room -= 1;
       this.#unstored.delete(key);
       // A key that has changed again stays stored until it is judged.
-      this.#store(key, this.#changed.has(key) || this.#keys.get(key)?.isContested === true);
+      if (this.#changed.has(key) || this.#keys.get(key)?.isContested === true) this.#store(key);
+      else this.#unstore(key);
     }
     if (this.#round === null || this.#round.left > 0 || this.#walked !== null) return true;
     this.#judged = this.#round.seen;
@@ -241,10 +242,10 @@ export class ConflictIndex<Op, Value> {
         room -= length + (this.#keys.get(key)?.open.length ?? 0);
         this.#judge(key, from);
       } else {
-        // The key waits for a later round or for a listing. Its stored name keeps it marked after a restart.
+        // The key waits for a later round or for a listing. Its stored record keeps it marked after a restart.
         this.#changed.delete(key);
         this.#changed.set(key, from);
-        this.#store(key, true);
+        this.#store(key);
       }
     }
     return left;
@@ -268,19 +269,23 @@ export class ConflictIndex<Op, Value> {
       return false;
     const last = position === 0 ? undefined : history.at(position - 1);
     if (last === undefined) return true;
-    const isKnown = names(write, last, true, order) || replaces(write, last, order);
+    const isKnown = hasRecordedPredecessor(write, last) || replaces(write, last, order);
     return isKnown && rules.machine.isBlind(last.operation) && log.histories.takesEffect(key, position - 1);
   }
 
-  #store(key: string, isStored: boolean): void {
+  /** Stores the key as contested, if it has writes in the log. */
+  #store(key: string): void {
     const { archive, storage } = this.#log;
     const stamp = storage.view(key).at(0);
-    if (!isStored || stamp === undefined) {
-      if (this.#stored.delete(key)) archive.setRecord('contested', key, null);
-    } else if (!this.#stored.has(key)) {
+    if (stamp === undefined) this.#unstore(key);
+    else if (!this.#stored.has(key)) {
       this.#stored.add(key);
       archive.setRecord('contested', key, { stamp });
     }
+  }
+
+  #unstore(key: string): void {
+    if (this.#stored.delete(key)) this.#log.archive.setRecord('contested', key, null);
   }
 
   #mark(key: string, from: number): void {
@@ -359,7 +364,7 @@ export class ConflictIndex<Op, Value> {
     if (this.#unclaimed.has(key) || histories.beyond(key, log.storage.view(key), log.seen).length > 0) return false;
     const tail = tailOf(log, key, from);
     if (tail === null || tail.writes.some(({ operation }) => rules.machine.lacks(operation) !== null)) return false;
-    if (losersOf(tail.base, tail.writes, rules, true).length > 0) return false;
+    if (findLosers(tail.base, tail.writes, rules, { allEffective: true }).length > 0) return false;
     this.#changed.delete(key);
     if (this.#stored.has(key)) this.#unstored.add(key);
     return true;
@@ -377,11 +382,11 @@ export class ConflictIndex<Op, Value> {
     const rules = log.readsOthers(key) ? log.rulesUnder((write) => seen.includes(write)) : log.rules;
     const losers =
       tail === null
-        ? losersOf(base, history, rules, false, log.baseTime)
-        : losersOf(tail.base, tail.writes, rules, true);
+        ? findLosers(base, history, rules, { baseTime: log.baseTime })
+        : findLosers(tail.base, tail.writes, rules, { allEffective: true });
     const last = tail === null ? undefined : history[tail.start - 1];
     const isEarlier = (stamp: AcceptStamp): boolean => last !== undefined && order(stamp, last) <= 0;
-    const evidence = { order, formerStamps, namesOverwritten: log.options.namesOverwritten };
+    const evidence = { order, formerStamps, recordsPredecessors: log.options.recordsPredecessors };
     return [
       ...before.filter(({ lost }) => isEarlier(lost.stamp) && log.get({ key, ...lost.stamp }) !== undefined),
       ...withInputs(losers, { base, history }, seen, rules).map((loser) => {

@@ -1,5 +1,5 @@
 import { isDeviceClient } from '../../../base/device-id.js';
-import { knows, names } from '../keys/causality.js';
+import { hasRecordedPredecessor, knows } from '../keys/causality.js';
 import { stampsOf } from '../keys/summary.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { type AcceptStamp, boundOf, type StampOrder, type Write } from '../model/write.js';
@@ -25,10 +25,10 @@ export function patchKnowsBase<Op>(patch: Write<Op>, base: Write<Op>, order: Sta
 }
 
 /**
- * A reopened device names its own earlier patches. Its server may have accepted those after a put that the device has not
- * seen, so those names do not show which put it had.
+ * The predecessors of a reopened device's patch include its own earlier patches. Its server may have accepted those after a put that the device has not
+ * seen, so they do not show which put it had.
  */
 export function knowsPut<Op>(patch: Write<Op>, put: AcceptStamp, order: StampOrder): boolean {
   if (!isDeviceClient(patch.client)) return knows(patch, put);
-  return names(patch, put, true, order) || (patch.over !== undefined && order(patch.over, put) > 0);
+  return hasRecordedPredecessor(patch, put) || (patch.over !== undefined && order(patch.over, put) > 0);
 }

@@ -6,8 +6,8 @@ import { EDITION } from '../messages/messages.js';
 /*
  * What each edition added:
  *
- * 2. Writes name what they overwrote, may lose their values, and merges are exact.
- * 3. Tombstones, conflicts and a horizon. Writes also name the bases that they overwrote.
+ * 2. Writes record their predecessors, may lose their values, and merges are exact.
+ * 3. Tombstones, conflicts and a horizon. A base can be a predecessor too.
  * 4. Trails, starts, forks and gaps.
  * 5. Dates. Stamps never change, and may be any distance ahead.
  */
@@ -68,17 +68,17 @@ export class PeerEditions {
     return this.#isMixed && this.#members.view().some((member) => this.#editions.get(member) === 1);
   }
 
-  /** True if every member is known to name overwritten writes and to drop values, and no linked peer is unknown. */
+  /** True if every member is known to record predecessors and to drop values, and no linked peer is unknown. */
   get areCurrent(): boolean {
     return this.#members.unmet.length === 0 && this.#members.view().every((member) => this.#isCurrent(member));
   }
 
-  /** True if the writes of the origin name the writes that they overwrote. */
-  namesOverwritten(origin: Origin): boolean {
+  /** True if the writes of the origin record their predecessors. */
+  recordsPredecessors(origin: Origin): boolean {
     return this.#isCurrent(origin) || !this.isMixed;
   }
 
-  /** True if a member may not name the bases that it overwrites. Once false, it stays so until such a replica appears. */
+  /** True if a member may not record the bases that it overwrites. Once false, it stays so until such a replica appears. */
   get isMixed(): boolean {
     this.#isMixed &&= this.#members.view().some((it) => it !== this.#self && (this.#editions.get(it) ?? 0) < 3);
     return this.#isMixed;

@@ -61,7 +61,8 @@ export function restamped<Op>(write: Write<Op>, moved: (stamp: AcceptStamp) => A
   if (over !== undefined && precedes(over)) causality.over = over;
   const overToo = (write.overToo ?? []).map(moved).filter(precedes);
   if (overToo.length > 0) causality.overToo = overToo;
-  if (write.spares !== undefined && write.spares < acceptTime) causality.spares = write.spares;
+  if (write.keepsOwnWritesUpTo !== undefined && write.keepsOwnWritesUpTo < acceptTime)
+    causality.keepsOwnWritesUpTo = write.keepsOwnWritesUpTo;
   if (write.valueDropped === true) causality.valueDropped = true;
   return withCausality(withFlags({ ...write, origin, acceptTime }), causality);
 }

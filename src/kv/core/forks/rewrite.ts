@@ -1,7 +1,7 @@
 import type { Origin } from '../../../base/ids.js';
 import type { Share, Summary } from '../../../base/summary-codec.js';
 import { buildBase } from '../bases/bases.js';
-import { namesOf } from '../keys/causality.js';
+import { predecessorsOf } from '../keys/causality.js';
 import { positionOf } from '../keys/key-history.js';
 import { NO_WRITES, withoutSums } from '../keys/summary.js';
 import { unfold, withoutTrail, withTrail } from '../keys/trail.js';
@@ -102,7 +102,7 @@ export function renaming<Op>(origin: Origin, fork: Fork): Rewrite<Op> {
   return (write) => {
     const { over, overToo, summary } = write;
     const { anchor, shares, repeats } = summary ?? NO_WRITES;
-    const stamps = [write, ...namesOf(write), ...listOf(anchor), ...shares, ...repeats];
+    const stamps = [write, ...predecessorsOf(write), ...listOf(anchor), ...shares, ...repeats];
     if (!stamps.some(isMoved)) return write;
     const draft: Draft<Op> = { ...moved(write) };
     if (over !== undefined) draft.over = moved(over);

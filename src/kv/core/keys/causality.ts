@@ -1,49 +1,63 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import { isVoid, withdrawsCopies } from '../editions/resubmitted.js';
+import type { KeyRules } from '../model/key-rules.js';
 import { type AcceptStamp, hasSameStamp, type StampOrder, type Write } from '../model/write.js';
 
 /*
  * What a write knew of the other writes on its key. Stamps order writes, but cannot tell an update from a conflict. So a
  * put or delete carries two records, which `recording.ts` makes:
  *
- * - It *names* the writes whose result it overwrote, in `over` and `overToo`. So does a patch.
- * - It *replaces* the earlier writes of its own client, except those that it *spares*.
+ * - Its *predecessors*, in `over` and `overToo`, are the writes whose result it overwrote knowingly. A patch has them too.
+ * - It *replaces* the earlier writes of its own client, except those up to `keepsOwnWritesUpTo`.
  *
- * An overwritten write that is neither named nor replaced is a conflict. Only replaced writes are pruned.
+ * An overwritten write that is neither a predecessor nor replaced is a conflict. Only replaced writes are pruned.
  */
 
-/** The writes that a write names: the last put or delete, and what `overToo` adds. */
-export function namesOf<Op>({ over, overToo = [] }: Write<Op>): readonly AcceptStamp[] {
+/** The recorded predecessors of a write: the last put or delete, and what `overToo` adds. */
+export function predecessorsOf<Op>({ over, overToo = [] }: Write<Op>): readonly AcceptStamp[] {
   return over === undefined ? overToo : [over, ...overToo];
 }
 
-/** For each origin, the last operation that the write names. It also names that origin's earlier ones, back to `over`. */
-export function namedOperationsOf<Op>({ over, overToo = [] }: Write<Op>, order: StampOrder): readonly AcceptStamp[] {
+/** For each origin, the last operation among the predecessors. It implies that origin's earlier ones, back to `over`. */
+export function precedingOperationsOf<Op>(
+  { over, overToo = [] }: Write<Op>,
+  order: StampOrder,
+): readonly AcceptStamp[] {
   return over === undefined || overToo.length === 0 ? overToo : overToo.filter((stamp) => order(stamp, over) > 0);
 }
 
-/** True if a write names the earlier write `other`. `isBlind` is true if that is a put or delete. */
-export function names<Op>(write: Write<Op>, other: AcceptStamp, isBlind: boolean, order: StampOrder): boolean {
-  const { over, overToo } = write;
+/** True if the write records this very stamp as a predecessor. That is the only way in which a put or delete can be one. */
+export function hasRecordedPredecessor<Op>({ over, overToo }: Write<Op>, other: AcceptStamp): boolean {
   if (over !== undefined && hasSameStamp(over, other)) return true;
-  const isRange = !isBlind && (over === undefined || order(over, other) < 0);
-  const covers = ({ origin, acceptTime }: AcceptStamp): boolean =>
-    origin === other.origin && (isRange ? acceptTime >= other.acceptTime : acceptTime === other.acceptTime);
-  return overToo?.some(covers) === true;
+  return overToo?.some((stamp) => hasSameStamp(stamp, other)) === true;
 }
 
-/** The `spares` of a write that says that it spares nothing. It is the least value that the encoding has. */
-export const SPARES_NOTHING = 1;
+/** True if the operation `other` is a recorded predecessor, or is implied by a later one of its origin. */
+export function hasImpliedPredecessor<Op>(write: Write<Op>, other: AcceptStamp, order: StampOrder): boolean {
+  const { over, overToo } = write;
+  if (over !== undefined && order(over, other) >= 0) return hasRecordedPredecessor(write, other);
+  return overToo?.some(({ origin, acceptTime }) => origin === other.origin && acceptTime >= other.acceptTime) === true;
+}
+
+/** True if the earlier write `other` is a predecessor of the write. */
+export function hasPredecessor<Op, Value>(write: Write<Op>, other: Write<Op>, rules: KeyRules<Op, Value>): boolean {
+  return rules.machine.isBlind(other.operation)
+    ? hasRecordedPredecessor(write, other)
+    : hasImpliedPredecessor(write, other, rules.order);
+}
+
+/** The `keepsOwnWritesUpTo` of a write that says explicitly that it keeps none. It is the least value that the encoding has. */
+export const KEEPS_NO_OWN_WRITES = 1;
 
 /**
- * The accept time up to which a put or delete spares its client's earlier writes. It spares those before an operation that
- * it names, since they may be the input of that operation.
+ * The accept time up to which a put or delete keeps its client's earlier writes, instead of replacing them. It keeps those
+ * before an operation among its predecessors, since they may be the input of that operation.
  */
-export function sparedBy<Op>(write: Write<Op>, order: StampOrder): number {
-  let spared = write.spares ?? 0;
-  if (write.overToo === undefined) return spared;
-  for (const { acceptTime } of namedOperationsOf(write, order)) spared = Math.max(spared, acceptTime);
-  return spared;
+export function ownWritesKeptUpTo<Op>(write: Write<Op>, order: StampOrder): number {
+  let upTo = write.keepsOwnWritesUpTo ?? 0;
+  if (write.overToo === undefined) return upTo;
+  for (const { acceptTime } of precedingOperationsOf(write, order)) upTo = Math.max(upTo, acceptTime);
+  return upTo;
 }
 
 /** The client time below which a put or delete replaces its client's writes. */
@@ -55,11 +69,13 @@ export function reachOf<Op>(write: Write<Op>): number {
 /** True if the put or delete `later` replaces an earlier write. */
 export function replaces<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder): boolean {
   return (
-    later.client === write.client && write.clientTime < reachOf(later) && sparedBy(later, order) < write.acceptTime
+    later.client === write.client &&
+    write.clientTime < reachOf(later) &&
+    ownWritesKeptUpTo(later, order) < write.acceptTime
   );
 }
 
-/** True if the names in a write show that its writer had the earlier write `other`, or a put or delete after it. */
+/** True if the predecessors of a write show that its writer had the earlier write `other`, or a put or delete after it. */
 export function hasSeen<Op>({ over, overToo = [] }: Write<Op>, other: AcceptStamp): boolean {
   if (over !== undefined && (hasSameStamp(over, other) || over.acceptTime > other.acceptTime)) return true;
   return overToo.some((stamp) => stamp.origin === other.origin && stamp.acceptTime >= other.acceptTime);
@@ -72,7 +88,7 @@ export function knows<Op>(write: Write<Op>, other: AcceptStamp): boolean {
 
 /**
  * The put that a write overwrote, if the log is compacted past it and yet has the earlier `base`; else null. A put whose value
- * was dropped leaves no base when it is compacted, so only the write that overwrote it names it.
+ * was dropped leaves no base when it is compacted, so its only trace is in the write that overwrote it.
  */
 export function droppedPutOf<Op>(
   { over }: Write<Op>,

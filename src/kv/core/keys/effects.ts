@@ -50,7 +50,7 @@ export class Effects<Op, Value> {
 
   /** True if the write takes effect. The caller asks for each write in order, from the first. */
   take(write: Write<Op>): boolean {
-    if (!this.takeName(write) || this.overrules(write)) return false;
+    if (!this.takeAmongOwn(write) || this.overrules(write)) return false;
     const isNewest = this.#newest === null || madeOf(write) >= madeOf(this.#newest);
     if (isNewest && this.#rules.machine.isBlind(write.operation)) this.#newest = write;
     return true;
@@ -69,7 +69,7 @@ export class Effects<Op, Value> {
   }
 
   /** Like `take`, but considers only the writes of the same client. */
-  takeName(write: Write<Op>): boolean {
+  takeAmongOwn(write: Write<Op>): boolean {
     if (this.yields(write)) return false;
     // Some replicas lack a withdrawn write, so no other yields to it. Its value still counts, since sessions may need it.
     if (this.#isWithdrawn?.(write) === true) return setsValue(write, this.#rules);

@@ -36,8 +36,8 @@ export class HistoryIndex<Op, Value> {
   /** The stamps by client time, in order, of the clients for which `clients` could not answer. */
   readonly #listed = new Map<ClientId, Map<number, readonly AcceptStamp[]>>();
   #listedWrites = 0;
-  /** The writes that name more than the one before them, and those that may replace earlier ones of their clients. */
-  readonly #naming = new Spans();
+  /** The writes with predecessors other than the write before them, and those that may replace earlier ones of their clients. */
+  readonly #overwriting = new Spans();
   readonly #replacing = new Spans();
 
   /** `history` returns the current writes. The owner must report each change of them. */
@@ -54,20 +54,21 @@ export class HistoryIndex<Op, Value> {
   }
 
   get bytes(): number {
-    const lists = LISTED_BYTES * (this.#listed.size + this.#listedWrites) + this.#naming.bytes + this.#replacing.bytes;
+    const lists =
+      LISTED_BYTES * (this.#listed.size + this.#listedWrites) + this.#overwriting.bytes + this.#replacing.bytes;
     return INDEX_BYTES + this.clients.bytes + ORIGIN_BYTES * this.latest.size + lists;
   }
 
   /** True if most spans are of writes that were pruned since, so that a new index would be much smaller. */
   get isBloated(): boolean {
-    return this.#naming.size + this.#replacing.size > 4 * this.#history().length + BUILD_WRITES;
+    return this.#overwriting.size + this.#replacing.size > 4 * this.#history().length + BUILD_WRITES;
   }
 
   inserted(write: Write<Op>, position: number): void {
     const history = this.#history();
     this.#add(write, position === 0 ? undefined : history.at(position - 1));
     const next = history.at(position + 1);
-    if (next !== undefined) this.#noteNames(next, write);
+    if (next !== undefined) this.#notePredecessors(next, write);
   }
 
   removed(write: Write<Op>): void {
@@ -82,14 +83,14 @@ export class HistoryIndex<Op, Value> {
     this.#listedWrites -= 1;
   }
 
-  /** Notes that a write was replaced by one with the same stamp, client, client time and names. */
+  /** Notes that a write was replaced by one with the same stamp, client, client time and predecessors. */
   exchanged(former: Write<Op>, write: Write<Op>): void {
     this.#count(former, -1);
     this.#count(write, 1);
   }
 
   /** The client's writes with this client time, in order. */
-  named(client: ClientId, clientTime: number): readonly Write<Op>[] {
+  copiesOf(client: ClientId, clientTime: number): readonly Write<Op>[] {
     const { count, highest, last, isInOrder } = this.clients.get(client);
     if (count === 0 || clientTime > highest) return [];
     if (!isInOrder || clientTime < highest) return this.#writesAt(this.#timesOf(client).get(clientTime) ?? []);
@@ -103,20 +104,20 @@ export class HistoryIndex<Op, Value> {
     return this.#writesAt([...this.#timesOf(client).values()].flat().sort(this.#rules.order));
   }
 
-  /** True if no other write of the history has the name of this one. */
+  /** True if no other write of the history has the client and client time of this one. */
   isOnlyCopy({ client, clientTime }: Write<Op>): boolean {
     return this.clients.get(client).isInOrder || this.#timesOf(client).get(clientTime)?.length === 1;
   }
 
   /**
-   * The accept time of the last write that may name, replace or yield to one of these, with which the history begins. It
+   * The accept time of the last write that may have one of these as a predecessor, replace it or yield to it. They begin the history. It
    * leaves out the next put or delete, if that only overwrites the write before it.
    */
   lastAffecting(writes: readonly Write<Op>[]): number {
-    for (const spans of [this.#naming, this.#replacing]) spans.trim(writes[0]?.acceptTime ?? 0);
+    for (const spans of [this.#overwriting, this.#replacing]) spans.trim(writes[0]?.acceptTime ?? 0);
     const upTo = writes.at(-1)?.acceptTime ?? 0;
     const lastReplacing = this.#replacing.lastReferring(upTo);
-    let end = this.#naming.lastReferring(upTo);
+    let end = this.#overwriting.lastReferring(upTo);
     for (const { client, clientTime } of writes) {
       const { isInOrder, last } = this.clients.get(client);
       end = Math.max(end, Math.min(last, isInOrder ? lastReplacing : this.lastBlind));
@@ -126,7 +127,7 @@ export class HistoryIndex<Op, Value> {
   }
 
   #add(write: Write<Op>, previous: Write<Op> | undefined): void {
-    const { origin, acceptTime, client, operation, spares = 0 } = write;
+    const { origin, acceptTime, client, operation, keepsOwnWritesUpTo = 0 } = write;
     const { machine } = this.#rules;
     const own = this.clients.add(write);
     // Taking an origin apart is slow, so each is examined once.
@@ -137,9 +138,9 @@ export class HistoryIndex<Op, Value> {
     if (times !== undefined) this.#list(times, write);
     const isBlind = machine.isBlind(operation);
     // A patch may take the fields of any earlier one, and any earlier write may overrule that of a device.
-    if (isBlind ? isDeviceClient(client) : machine.isPatch(operation)) this.#naming.add(0, acceptTime);
-    else this.#noteNames(write, previous);
-    if (isBlind && own.last > spares) this.#replacing.add(spares + 1, acceptTime);
+    if (isBlind ? isDeviceClient(client) : machine.isPatch(operation)) this.#overwriting.add(0, acceptTime);
+    else this.#notePredecessors(write, previous);
+    if (isBlind && own.last > keepsOwnWritesUpTo) this.#replacing.add(keepsOwnWritesUpTo + 1, acceptTime);
   }
 
   #count(write: Write<Op>, by: number): void {
@@ -150,14 +151,14 @@ export class HistoryIndex<Op, Value> {
     } else this.lastOperation = Math.max(this.lastOperation, write.acceptTime);
   }
 
-  #noteNames({ over, overToo, operation, acceptTime }: Write<Op>, previous: Write<Op> | undefined): void {
+  #notePredecessors({ over, overToo, operation, acceptTime }: Write<Op>, previous: Write<Op> | undefined): void {
     if (!this.#rules.machine.isBlind(operation)) return;
     if (overToo === undefined && (over === undefined || (previous !== undefined && hasSameStamp(over, previous))))
       return;
     let from = over?.acceptTime ?? 0;
     for (const stamp of overToo ?? []) from = Math.min(from, stamp.acceptTime);
-    // An inherited name of an operation also stands for earlier operations.
-    this.#naming.add(
+    // An operation that was inherited as a predecessor also implies earlier operations.
+    this.#overwriting.add(
       overToo !== undefined && this.lastOperation > 0 && from !== over?.acceptTime ? 0 : from,
       acceptTime,
     );
@@ -183,7 +184,7 @@ export class HistoryIndex<Op, Value> {
   #list(times: Map<number, readonly AcceptStamp[]>, write: Write<Op>): void {
     const copies = times.get(write.clientTime);
     const stamp = stampOf(write);
-    // Several writes have one name only if the operation was sent again.
+    // Several writes have one client time only if the operation was sent again.
     times.set(write.clientTime, copies === undefined ? [stamp] : [...copies, stamp].sort(this.#rules.order));
     this.#listedWrites += 1;
   }

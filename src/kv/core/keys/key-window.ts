@@ -1,7 +1,7 @@
 import { isVoid } from '../editions/resubmitted.js';
 import type { History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
-import { marked, type Write } from '../model/write.js';
+import { plainOf, type Write } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
 import type { ValueUnder } from './key-history.js';
 import type { LongHistories } from './long-histories.js';
@@ -27,7 +27,7 @@ export interface KeyWindow<Op> {
   /** The position of the first of these writes in the history. */
   readonly start: number;
   /** True if each of these writes takes effect, regardless of other writes. */
-  readonly isSure: boolean;
+  readonly allEffective: boolean;
 }
 
 /**
@@ -37,13 +37,13 @@ export interface KeyWindow<Op> {
 export function windowOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, from: number, to: number): KeyWindow<Op> {
   const { storage, rules } = log;
   const history = storage.history(key);
-  const whole = { base: storage.base(key), writes: history, start: 0, isSure: false };
+  const whole = { base: storage.base(key), writes: history, start: 0, allEffective: false };
   if (history.length < LONG_MIN || !isDivisible(log, whole.base, history)) return whole;
   const takesEffect = log.histories.surelyTakesEffect(key);
-  const isSure = (at: number): boolean => takesEffect(history[at] as Write<Op>);
+  const isEffective = (at: number): boolean => takesEffect(history[at] as Write<Op>);
   const isWall = (at: number): boolean => {
     const write = history[at] as Write<Op>;
-    return rules.machine.isBlind(write.operation) && !isVoid(write) && isSure(at);
+    return rules.machine.isBlind(write.operation) && !isVoid(write) && isEffective(at);
   };
   let start = Math.min(from, history.length - 1);
   const first = Math.max(0, start - BESIDE_MAX);
@@ -62,8 +62,8 @@ export function windowOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, fr
   if (isInMiddle) base = baseOf(log, log.histories.readBefore(key, start));
   if (base === undefined) return whole;
   const writes = history.slice(start, end);
-  if (!writes.every((_, i) => isSure(start + i))) return whole;
-  return { base, writes, start, isSure: true };
+  if (!writes.every((_, i) => isEffective(start + i))) return whole;
+  return { base, writes, start, allEffective: true };
 }
 
 /** The part of the history from `start` on, with the value before it; null if that does not decide its outcomes. */
@@ -75,7 +75,7 @@ export function windowFrom<Op, Value>(log: WindowedLog<Op, Value>, key: string, 
     return null;
   const base = baseOf(log, log.histories.readBefore(key, start));
   // An absent value does not say which write left it so.
-  return base === undefined || base === null ? null : { base, writes, start, isSure: true };
+  return base === undefined || base === null ? null : { base, writes, start, allEffective: true };
 }
 
 /** True if the writes of the history apply in order to the base. */
@@ -93,5 +93,5 @@ function isDivisible<Op, Value>(
 function baseOf<Op, Value>(log: WindowedLog<Op, Value>, value: ValueUnder<Op, Value>): Write<Op> | null | undefined {
   if (value === null) return null;
   if (value.kind === 'unknown') return undefined;
-  return marked({ ...value.last, operation: log.rules.machine.total(value.value, value.expires) }, false, false);
+  return plainOf({ ...value.last, operation: log.rules.machine.total(value.value, value.expires) });
 }

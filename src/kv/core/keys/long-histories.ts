@@ -47,7 +47,7 @@ interface Cached<Op, Value> {
 }
 
 /**
- * A bounded in-memory cache for long histories. It indexes writes by name, to recognize retries, and keeps save points: the
+ * A bounded in-memory cache for long histories. It indexes writes by client and client time, to recognize retries, and keeps save points: the
  * values at a few positions, denser towards the end. So a read replays only the writes after the nearest save point.
  */
 export class LongHistories<Op, Value> {
@@ -100,7 +100,7 @@ export class LongHistories<Op, Value> {
   }
 
   /** The client's writes on the key with that client time, in order. `isPast`: it may have later ones there. */
-  named(
+  copiesOf(
     key: string,
     client: ClientId,
     clientTime: number,
@@ -108,7 +108,7 @@ export class LongHistories<Op, Value> {
     const cached = this.#of(key);
     if (cached !== null) {
       const { index } = cached;
-      return { writes: index.named(client, clientTime), isPast: index.clients.get(client).highest > clientTime };
+      return { writes: index.copiesOf(client, clientTime), isPast: index.clients.get(client).highest > clientTime };
     }
     let writes: readonly Write<Op>[] = [];
     let isPast = false;
@@ -129,7 +129,7 @@ export class LongHistories<Op, Value> {
   }
 
   /**
-   * Returns a cheap test for writes that certainly take effect: no other write has the same name and, for a blind
+   * Returns a cheap test for writes that certainly take effect: the write has no other copy and, for a blind
    * write, its client has no later one. False means that only a full scan could decide.
    */
   surelyTakesEffect(key: string): (write: Write<Op>) => boolean {
@@ -167,21 +167,21 @@ export class LongHistories<Op, Value> {
   }
 
   /** A put or delete of the history replaces no write before this accept time. Its own, if it replaces none. */
-  replacesFrom({ key, client, acceptTime, spares = 0 }: Write<Op>): number {
+  replacesFrom({ key, client, acceptTime, keepsOwnWritesUpTo = 0 }: Write<Op>): number {
     const own = this.indexOf(key)?.clients.get(client);
     if (own === undefined)
       return this.#storage.history(key).find((it) => it.client === client)?.acceptTime ?? acceptTime;
-    if (own.count > this.#limits.clientTimesMax) return spares;
+    if (own.count > this.#limits.clientTimesMax) return keepsOwnWritesUpTo;
     if (own.count === 1) return acceptTime;
     const history = this.#storage.view(key);
     for (let at = countEarlier(history, own.last + 1) - 1, left = own.count; at >= 0; at--) {
       const other = history.at(at) as Write<Op>;
-      if (other.acceptTime <= spares) break;
+      if (other.acceptTime <= keepsOwnWritesUpTo) break;
       if (other.client === client) left -= 1;
       const isInput = other.acceptTime < acceptTime && !this.#rules.machine.isBlind(other.operation);
       if (left === 0 || isInput) return other.acceptTime;
     }
-    return spares;
+    return keepsOwnWritesUpTo;
   }
 
   inserted(write: Write<Op>, position: number): void {
@@ -312,7 +312,9 @@ export class LongHistories<Op, Value> {
     if (summary?.trail === undefined || base.valueDropped === true || first.acceptTime <= summary.trail.upTo)
       return false;
     if (index.hasFarCopies || summary.shares.some(isMoved)) return false;
-    return unfold(base, rules).writes.every(({ client, clientTime }) => index.named(client, clientTime).length === 0);
+    return unfold(base, rules).writes.every(
+      ({ client, clientTime }) => index.copiesOf(client, clientTime).length === 0,
+    );
   }
 
   /** True if a write before `end` changes the base in a way that the save points do not reflect. */
@@ -347,8 +349,8 @@ export class LongHistories<Op, Value> {
     if (isInOrder) return true;
     const isBlind = ({ operation }: Write<Op>): boolean => rules.machine.isBlind(operation);
     if (index.isOnlyCopy(write) && (!isBlind(write) || clientTime >= highest)) return true;
-    // Only copies with its name can keep an operation from taking effect. A blind copy may itself yield to other writes.
-    const copies = index.named(client, clientTime);
+    // Only its own copies can keep an operation from taking effect. A blind copy may itself yield to other writes.
+    const copies = index.copiesOf(client, clientTime);
     const own = copies.some(isBlind) ? index.writesOf(client) : copies;
     return !isSuperseded(own, positionOf(own, write, rules.order), rules);
   }

@@ -27,16 +27,22 @@ export interface KeyOutcomes {
   readonly restarting: ReadonlySet<Write<unknown>>;
 }
 
-/** Explains `foldHistory`: the outcome of each write on a key as of `asOf`. `isSure`: every write takes effect. */
+interface OutcomeOptions {
+  /** The time at which expiry is judged. */
+  readonly asOf?: number;
+  /** True if every write is known to take effect, so that retries need not be searched for. */
+  readonly allEffective?: boolean;
+}
+
+/** Explains `foldHistory`: the outcome of each write on a key. */
 export function outcomesOf<Op, Value>(
   base: Write<Op> | null,
   history: readonly Write<Op>[],
   rules: KeyRules<Op, Value>,
-  asOf = 0,
-  isSure = false,
+  { asOf = 0, allEffective = false }: OutcomeOptions = {},
 ): KeyOutcomes {
   if (!needsReplay(base, history[0], rules)) {
-    return outcomesOver(base, history, rules, asOf, isSure ? null : new Effects(history, rules));
+    return outcomesOver(base, history, rules, asOf, allEffective ? null : new Effects(history, rules));
   }
   const replay = replayOf(base, history, rules);
   const all = outcomesOver(replay.base, replay.history, rules, asOf, new Effects(replay.history, rules));

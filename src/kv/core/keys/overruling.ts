@@ -1,6 +1,6 @@
 import { isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { StateMachine } from '../../../base/state-machine.js';
-import { boundOf, hasSameStamp, marked, type Write, withBound, withCausality } from '../model/write.js';
+import { boundOf, hasSameStamp, plainOf, type Write, withBound, withCausality } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';
 import { AHEAD_RATE } from '../time/clock.js';
 
@@ -23,7 +23,7 @@ export function madeOf<Op>(write: Write<Op>): number {
 
 /** Returns a tombstone without its metadata. That of a device keeps the time at which it was made. */
 export function tombstoneOf<Op>(base: Write<Op>): Write<Op> {
-  const plain = marked(base, false, false);
+  const plain = plainOf(base);
   return isDeviceClient(base.client) ? withBound(plain, madeOf(base)) : plain;
 }
 
@@ -63,7 +63,7 @@ export function isOverruled<Op>(write: Write<Op>, machine: Machine<Op>): boolean
   return write.overruled === true && isOverrulable(write, machine);
 }
 
-/** Returns the write with the record that it is overruled. It keeps its names, as it does where the order overrules it. */
+/** Returns the write with the record that it is overruled. It keeps its predecessors, as it does where the order overrules it. */
 export function overruled<Op>(write: Write<Op>): Write<Op> {
   return withCausality(write, { overruled: true });
 }

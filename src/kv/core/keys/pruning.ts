@@ -6,7 +6,15 @@ import { CORE_LIMITS } from '../model/limits.js';
 import type { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, boundOf, hasSameStamp, type StampOrder, type Write } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
-import { namedOperationsOf, names, namesOf, reachOf, replaces, SPARES_NOTHING, sparedBy } from './causality.js';
+import {
+  hasRecordedPredecessor,
+  KEEPS_NO_OWN_WRITES,
+  ownWritesKeptUpTo,
+  precedingOperationsOf,
+  predecessorsOf,
+  reachOf,
+  replaces,
+} from './causality.js';
 import { setsValue } from './effects.js';
 import { positionOf, writeAt } from './key-history.js';
 
@@ -25,7 +33,7 @@ const NOTHING: readonly never[] = [];
  * - `replacedBatch`: the parts of a batch are pruned together, so that an interrupted transfer delivers all or none.
  *
  * `replacedSince` applies the same rule to many new writes in one pass. A *total* is the compacted result of several writes. A write is
- * *claimed* if the version vector `seen` covers it. causality.ts defines what a write *names*, *spares* and *reaches*.
+ * *claimed* if the version vector `seen` covers it. causality.ts defines the *predecessors* and the *reach* of a write.
  */
 
 /** Which writes a log holds. */
@@ -85,24 +93,24 @@ export function isPrunedOnArrival<Op, Value>(
  */
 function standsInFor<Op>(later: Write<Op>, write: Write<Op>, history: History<Op>, log: Holdings): boolean {
   return (
-    covers(later, write, log.order) && namesLacking(later, write, log.order).every((it) => isPruned(it, history, log))
+    covers(later, write, log.order) && predecessorsNotInherited(later, write).every((it) => isPruned(it, history, log))
   );
 }
 
 /** True if `later` replaces the write and all that it replaces, and has seen the same operations. */
 function covers<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder): boolean {
   if (!replaces(later, write, order)) return false;
-  if (sparedBy(later, order) > Math.max(sparedBy(write, order), SPARES_NOTHING)) return false;
-  const operations = namedOperationsOf(write, order);
+  if (ownWritesKeptUpTo(later, order) > Math.max(ownWritesKeptUpTo(write, order), KEEPS_NO_OWN_WRITES)) return false;
+  const operations = precedingOperationsOf(write, order);
   if (operations.length === 0) return true;
-  // The named operations reach back to `over`, so equal names need the same `over`.
+  // Each of these operations implies the earlier ones back to `over`, so both writes need the same `over`.
   const isSameStart = later.over && write.over ? hasSameStamp(later.over, write.over) : later.over === write.over;
-  return isSameStart && namedOperationsOf(later, order).length === operations.length;
+  return isSameStart && precedingOperationsOf(later, order).length === operations.length;
 }
 
-/** The names of a write that `later` has not taken over. */
-function namesLacking<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder): readonly AcceptStamp[] {
-  return namesOf(write).filter((stamp) => !names(later, stamp, true, order));
+/** The predecessors of a write that `later` has not taken over. */
+function predecessorsNotInherited<Op>(later: Write<Op>, write: Write<Op>): readonly AcceptStamp[] {
+  return predecessorsOf(write).filter((stamp) => !hasRecordedPredecessor(later, stamp));
 }
 
 /** True if the log has pruned the write with this stamp. Whoever receives its claims then also receives the replacement. */
@@ -143,7 +151,7 @@ export function isEvidence<Op, Value>(log: PrunedLog<Op, Value>, write: Write<Op
 interface OwnSuccessors<Op> {
   /** Of the writes that were just added, the one with the highest client time. */
   readonly added: Write<Op>;
-  /** The nearest later write that stays. If `added` spares it because of a conflict, it still replaces those before it. */
+  /** The nearest later write that stays. If `added` keeps it because of a conflict, it still replaces those before it. */
   nearest: Write<Op>;
   /** The highest reach of the client's writes that were not just added. Writes below it were candidates for pruning then. */
   reachedBefore: number;
@@ -221,7 +229,7 @@ function withoutEvidence<Op>(candidates: readonly Covered<Op>[], history: Histor
   const positions: number[] = [];
   for (const { at, by } of candidates) {
     const write = history.at(at) as Write<Op>;
-    if (!namesLacking(by, write, order).every(isGone)) continue;
+    if (!predecessorsNotInherited(by, write).every(isGone)) continue;
     positions.push(at);
     // A part of a batch may have to stay with the others.
     if (write.part !== true && seen.includes(write)) pruned.add(at);
@@ -230,12 +238,12 @@ function withoutEvidence<Op>(candidates: readonly Covered<Op>[], history: Histor
 }
 
 /*
- * Dropping values. An overwritten write w keeps only its name, for retries to yield to, if a claimed blind write v meets three
+ * Dropping values. An overwritten write w keeps only its client and client time, for retries to yield to, if a claimed blind write v meets three
  * conditions:
  * - v promises, in its bound, that it and every later operation of its client follow w wherever they are accepted. A replica
  *   receives v before it claims w, so w can never become visible again.
- * - v names w. Otherwise w is a conflict, and must stay restorable.
- * - v does not spare w, which it does if w is the input of an operation.
+ * - w is a predecessor of v. Otherwise w is a conflict, and must stay restorable.
+ * - w is later than the writes that v keeps, which include the input of an operation.
  */
 
 /** True for a put whose value is dropped once it is overwritten. */
@@ -260,8 +268,8 @@ export function overwrittenSince<Op, Value>(
     if (later.acceptTime < from) break;
     const bound = boundOf(later);
     if (bound === undefined || !machine.isBlind(later.operation) || !isInCausalOrder(later)) continue;
-    for (const stamp of namesOf(later)) {
-      if (stamp.acceptTime > bound || stamp.acceptTime <= sparedBy(later, order)) continue;
+    for (const stamp of predecessorsOf(later)) {
+      if (stamp.acceptTime > bound || stamp.acceptTime <= ownWritesKeptUpTo(later, order)) continue;
       const write = writeAt(history, stamp, order);
       if (write === undefined || !hasLargeValue(write, rules) || order(write, later) >= 0) continue;
       positions ??= new Set();

@@ -14,7 +14,14 @@ import {
   type Write,
 } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';
-import { namedOperationsOf, names, namesOf, replaces, sparedBy } from './causality.js';
+import {
+  hasImpliedPredecessor,
+  hasPredecessor,
+  ownWritesKeptUpTo,
+  precedingOperationsOf,
+  predecessorsOf,
+  replaces,
+} from './causality.js';
 import { positionOf } from './key-history.js';
 import { isOverrulable } from './overruling.js';
 import { type Holdings, hasLargeValue, isPruned } from './pruning.js';
@@ -22,23 +29,23 @@ import { stampsOf, summaryOf } from './summary.js';
 
 /* Records in a new put, delete or patch what its writer knew of the key. `causality.ts` defines the records. */
 
-/** A session's patch names the writes further back than this by the replica's vector. A put or delete spares them. */
+/** Further back than this, a session's patch takes its predecessors from the replica's vector, and a put or delete replaces nothing. */
 const LOOKBACK = 1_024;
 /** How many writes before a client's previous one are searched for a write that lost to it. */
 const LOSER_LOOKBACK = 64;
-/** The most names that a write takes over from the write that it replaces. */
+/** The most predecessors that a write takes over from the write that it replaces. */
 const INHERITED_MAX = 32;
 /** The most values that a write releases, and the distance over which they and their overwriters are searched for. */
 const RELEASED_MAX = 24;
 const NEARBY = 8;
 
-/** The client's last put or delete if the new write replaces it, and the accept time up to which it spares writes. */
+/** The client's last put or delete if the new write replaces it, and the accept time up to which it replaces none. */
 interface Previous<Op> {
   readonly previous: Write<Op> | null;
-  readonly spares: number;
+  readonly keepsOwnWritesUpTo: number;
 }
 
-const NO_PREVIOUS: Previous<never> = { previous: null, spares: 0 };
+const NO_PREVIOUS: Previous<never> = { previous: null, keepsOwnWritesUpTo: 0 };
 
 /** What the writer of a new write knows of its key. */
 export interface Knowledge<Op> extends KeyEntry<Op> {
@@ -46,8 +53,8 @@ export interface Knowledge<Op> extends KeyEntry<Op> {
   includes(write: Write<Op>): boolean;
   /** True if the write at this position of the history takes effect. */
   takesEffect(position: number): boolean;
-  /** The accept time up to which writes must be spared, because of conflicts that the history may not show. */
-  readonly spared: number;
+  /** The accept time up to which no write may be replaced, because of conflicts that the history may not show. */
+  readonly keptUpTo: number;
 }
 
 /** The same, for a history that may be too long to scan. */
@@ -64,14 +71,14 @@ interface Log<Op, Value> extends Holdings {
   readonly rules: KeyRules<Op, Value>;
 }
 
-/** The names and the spared writes of a new write. */
+/** The predecessors of a new write, and the writes of its client that it keeps. */
 interface Records {
   readonly over: AcceptStamp | undefined;
-  /** The last named operation of each origin. */
+  /** The last overwritten operation of each origin. */
   readonly operations: readonly AcceptStamp[];
-  /** The names that are taken over from the write that the new write replaces. */
+  /** The predecessors that are taken over from the write that the new write replaces. */
   readonly inherited: readonly AcceptStamp[];
-  readonly spares: number;
+  readonly keepsOwnWritesUpTo: number;
 }
 
 /** The writes that made the value which the writer saw. */
@@ -89,17 +96,17 @@ export function causalityOf<Op, Value>(
 ): Causality {
   const { base, history } = known;
   const isPatch = log.rules.machine.isPatch(operation);
-  if (history.length === 0 && base === null && !isPatch && known.spared === 0) return {};
+  if (history.length === 0 && base === null && !isPatch && known.keptUpTo === 0) return {};
   const shown = shownTo(log, known, isPatch && !isDeviceClient(client) ? LOOKBACK : history.length);
-  const { over, operations, inherited, spares } = isPatch
-    ? { over: shown.over, operations: shown.operations, inherited: [], spares: 0 }
+  const { over, operations, inherited, keepsOwnWritesUpTo } = isPatch
+    ? { over: shown.over, operations: shown.operations, inherited: [], keepsOwnWritesUpTo: 0 }
     : recordsOf(log, known, shown, client, after);
   const causality: Pick<Draft<Op>, keyof Causality> = {};
-  // A patch always has a bound. One without it names nothing, and is taken to have seen all earlier patches.
+  // A patch always has a bound. One without it records no predecessors, and is taken to have seen all earlier patches.
   if (isPatch || (after > 0 && history.length > 0)) setBound(causality, client, Math.max(after, 1));
   if (over !== undefined) causality.over = over;
   if (operations.length + inherited.length > 0) causality.overToo = [...operations, ...inherited];
-  if (spares > 0) causality.spares = spares;
+  if (keepsOwnWritesUpTo > 0) causality.keepsOwnWritesUpTo = keepsOwnWritesUpTo;
   return causality;
 }
 
@@ -114,7 +121,7 @@ function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Known<Op>, l
   for (; position >= 0; position--) {
     const write = history.at(position) as Write<Op>;
     if (history.length - position > lookback) {
-      // Naming this write in `over` would also cover the earlier ones that have not arrived, and hide their conflicts.
+      // Recording this write in `over` would also cover the earlier ones that have not arrived, and hide their conflicts.
       const from = (history.at(0) as Write<Op>).acceptTime;
       last ??= new VersionVector();
       for (const [origin, time] of seen.entries())
@@ -148,7 +155,7 @@ function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Known<Op>, l
   return { over, operations, position };
 }
 
-/** Decides whether a put or delete replaces its client's previous one. If so, it takes over the names of that write. */
+/** Decides whether a put or delete replaces its client's previous one. If so, it takes over the predecessors of that write. */
 function recordsOf<Op, Value>(
   log: Log<Op, Value>,
   known: Known<Op>,
@@ -156,45 +163,47 @@ function recordsOf<Op, Value>(
   client: ClientId,
   after: number,
 ): Records {
-  const { history, spared } = known;
+  const { history, keptUpTo } = known;
   const { order } = log.rules;
   const own = previousOf(known, shown, client, log.rules);
   const { previous } = own;
-  let { spares } = own;
+  let { keepsOwnWritesUpTo } = own;
   let { over, operations } = shown;
   let inherited: readonly AcceptStamp[] = [];
   if (previous !== null && shown.position >= 0 && hasSameStamp(previous, shown.over as AcceptStamp)) {
     // The client continues its own write, so the new write stands in for it entirely.
     over = previous.over;
-    operations = namedOperationsOf(previous, order);
+    operations = precedingOperationsOf(previous, order);
     inherited = previous.overToo?.filter((stamp) => !operations.includes(stamp)) ?? [];
-    spares = previous.spares ?? 0;
-  } else if (previous !== null && namedOperationsOf(previous, order).length === 0) inherited = namesOf(previous);
+    keepsOwnWritesUpTo = previous.keepsOwnWritesUpTo ?? 0;
+  } else if (previous !== null && precedingOperationsOf(previous, order).length === 0)
+    inherited = predecessorsOf(previous);
   else if (previous === null && operations.length === 0 && known.releases === true)
-    inherited = releasedBy(log, known, shown, Math.max(spares, spared), after);
-  // Nothing is pruned if operations may read other keys, so the previous write keeps its names itself.
+    inherited = releasedBy(log, known, shown, Math.max(keepsOwnWritesUpTo, keptUpTo), after);
+  // Nothing is pruned if operations may read other keys, so the previous write keeps its predecessors itself.
   if (log.rules.readings !== undefined) inherited = [];
-  if (over !== undefined && !log.seen.includes(over)) inherited = [...namedByUnclaimed(log, known, over), ...inherited];
+  if (over !== undefined && !log.seen.includes(over))
+    inherited = [...predecessorsOfUnclaimed(log, known, over), ...inherited];
   if (inherited.length > 0) {
     inherited = inherited.filter(
       (stamp, at, all) => all.findIndex((it) => hasSameStamp(it, stamp)) === at && !isPruned(stamp, history, log),
     );
   }
-  // The previous write then stays in the log with its names, and later writes need not carry them.
+  // The previous write then stays in the log with its predecessors, and later writes need not carry them.
   if (inherited.length > INHERITED_MAX) inherited = [];
-  return { over, operations, inherited, spares: Math.max(spares, spared) };
+  return { over, operations, inherited, keepsOwnWritesUpTo: Math.max(keepsOwnWritesUpTo, keptUpTo) };
 }
 
 /**
- * The overwritten puts in `(spares, after]` that still have their large values, for the new write to name too. If two
- * sessions write at once, the second names the first, but cannot promise to follow it. Only a write that does both lets
+ * The overwritten puts in `(keptUpTo, after]` that still have their large values, as further predecessors of the new write. If two
+ * sessions write at once, the second records the first, but cannot promise to follow it. Only a write that does both lets
  * the replicas drop that value (pruning.ts).
  */
 function releasedBy<Op, Value>(
   { rules, seen }: Log<Op, Value>,
   known: Known<Op>,
   shown: Shown,
-  spares: number,
+  keptUpTo: number,
   after: number,
 ): readonly AcceptStamp[] {
   const { history } = known;
@@ -204,20 +213,20 @@ function releasedBy<Op, Value>(
   let misses = NEARBY + history.length - end;
   for (let at = end - 1; at >= 0 && misses > 0 && released.length < RELEASED_MAX; at--) {
     const write = history.at(at) as Write<Op>;
-    if (write.acceptTime <= spares || !rules.machine.isBlind(write.operation)) break;
+    if (write.acceptTime <= keptUpTo || !rules.machine.isBlind(write.operation)) break;
     const isCandidate = hasLargeValue(write, rules) && seen.includes(write) && !isDeviceClient(write.client);
-    if (isCandidate && isNamed(known, at, rules, at + 1 + NEARBY)) released.push(stampOf(write));
+    if (isCandidate && isKnowinglyOverwritten(known, at, rules, at + 1 + NEARBY)) released.push(stampOf(write));
     else misses -= 1;
   }
-  // A put may have lost a field to a patch after it, and another name would retract that conflict.
+  // A put may have lost a field to a patch after it, and recording it as a predecessor again would retract that conflict.
   const isBlind = ({ operation }: Write<Op>): boolean => rules.machine.isBlind(operation);
   return released.length === 0 || history.slice(end).every(isBlind) ? released : [];
 }
 
 /**
  * Finds the client's last put or delete, if the new write may replace it, and the accept time up to which the new write
- * must spare writes. It spares both writes of a conflict, or the conflict would vanish when its loser saves the key again.
- * It also spares the input of an operation, which decides whether that operation is a conflict.
+ * must keep writes. It keeps both writes of a conflict, or the conflict would vanish when its loser saves the key again.
+ * It also keeps the input of an operation, which decides whether that operation is a conflict.
  */
 function previousOf<Op, Value>(
   known: Known<Op>,
@@ -226,31 +235,31 @@ function previousOf<Op, Value>(
   rules: KeyRules<Op, Value>,
 ): Previous<Op> {
   const { base, history } = known;
-  const sparing = ({ acceptTime }: Write<Op>): Previous<Op> => ({ previous: null, spares: acceptTime });
+  const keeping = ({ acceptTime }: Write<Op>): Previous<Op> => ({ previous: null, keepsOwnWritesUpTo: acceptTime });
   const end = known.othersAfter === undefined ? history.length : countEarlier(history, known.othersAfter + 1);
   for (let at = Math.max(end - 1, shown.position - LOOKBACK); at >= 0; at--) {
     const write = history.at(at) as Write<Op>;
     if (!rules.machine.isBlind(write.operation)) {
       if (!known.includes(write)) continue;
-      // An operation that the new write names is spared without a record.
-      return at > shown.position ? NO_PREVIOUS : sparing(write);
+      // The input of an operation among the predecessors is kept without a record.
+      return at > shown.position ? NO_PREVIOUS : keeping(write);
     }
-    if (shown.position - at >= LOOKBACK) return sparing(write);
+    if (shown.position - at >= LOOKBACK) return keeping(write);
     if (write.client !== client) continue;
     if (at === shown.position || known.takesEffect(at)) {
-      const hasLost = at < shown.position && !isNamed(known, at, rules);
-      if (hasLost || write.acceptTime <= known.spared || hasWon(known, at, rules)) return sparing(write);
-      return { previous: write, spares: sparedBy(write, rules.order) };
+      const hasLost = at < shown.position && !isKnowinglyOverwritten(known, at, rules);
+      if (hasLost || write.acceptTime <= known.keptUpTo || hasWon(known, at, rules)) return keeping(write);
+      return { previous: write, keepsOwnWritesUpTo: ownWritesKeptUpTo(write, rules.order) };
     }
-    // This is a retry of the client that took no effect. The names of a replaced write always count, because a replica that
+    // This is a retry of the client that took no effect. The predecessors of a replaced write always count, because a replica that
     // has pruned it cannot know that it was a retry. They would hide the conflicts of writes that it never overwrote.
-    if (!isDeviceClient(client) && !isReplaced(history, at, rules)) return sparing(write);
+    if (!isDeviceClient(client) && !isReplaced(history, at, rules)) return keeping(write);
   }
   if (base === null) return NO_PREVIOUS;
   // Other replicas may still have the writes before the base in their logs. One of them may be the client's, and the input of
   // an operation: without a put that had expired, its increment would seem to have lost to the base.
   const isOwn = base.client === client && base.summary === undefined;
-  return isOwn ? { previous: null, spares: sparedBy(base, rules.order) } : sparing(base);
+  return isOwn ? { previous: null, keepsOwnWritesUpTo: ownWritesKeptUpTo(base, rules.order) } : keeping(base);
 }
 
 /** True if a later put or delete replaces the write at `position`. Other replicas may have pruned it. */
@@ -266,19 +275,19 @@ function isReplaced<Op, Value>(
   return false;
 }
 
-/** True if a later put or delete that takes effect, before `end`, names the write at `position`. */
-function isNamed<Op, Value>(
+/** True if a later put or delete that takes effect, before `end`, has the write at `position` as a predecessor. */
+function isKnowinglyOverwritten<Op, Value>(
   known: Known<Op>,
   position: number,
-  { machine, order }: KeyRules<Op, Value>,
+  rules: KeyRules<Op, Value>,
   end = known.history.length,
 ): boolean {
   const { history } = known;
   const write = history.at(position) as Write<Op>;
-  const isBlind = machine.isBlind(write.operation);
   for (let at = position + 1; at < Math.min(end, history.length); at++) {
     const later = history.at(at) as Write<Op>;
-    if (names(later, write, isBlind, order) && machine.isBlind(later.operation) && known.takesEffect(at)) return true;
+    if (hasPredecessor(later, write, rules) && rules.machine.isBlind(later.operation) && known.takesEffect(at))
+      return true;
   }
   return false;
 }
@@ -297,7 +306,7 @@ function hasWon<Op, Value>(known: Known<Op>, position: number, rules: KeyRules<O
     if (!known.includes(write) || isReplaced(history, at, rules)) continue;
     // A device's write may be overruled here only by a write that other replicas have pruned.
     if (!known.takesEffect(at) && !isOverrulable(write, machine)) continue;
-    if (write.valueDropped !== true && !isNamed(known, at, rules)) return true;
+    if (write.valueDropped !== true && !isKnowinglyOverwritten(known, at, rules)) return true;
     if (machine.isBlind(write.operation) && known.takesEffect(at)) return false;
     if (at === position - LOSER_LOOKBACK) return true;
   }
@@ -308,11 +317,15 @@ function hasWon<Op, Value>(known: Known<Op>, position: number, rules: KeyRules<O
  * The writes that a chain of unclaimed writes, from `last` backwards, was written over. Reads show the writes of an
  * unfinished transfer, but conflicts are listed among claimed writes, where the chain may be missing.
  */
-function namedByUnclaimed<Op, Value>(log: Log<Op, Value>, known: Known<Op>, last: AcceptStamp): readonly AcceptStamp[] {
+function predecessorsOfUnclaimed<Op, Value>(
+  log: Log<Op, Value>,
+  known: Known<Op>,
+  last: AcceptStamp,
+): readonly AcceptStamp[] {
   const { base, history } = known;
   const { seen, rules } = log;
   const { machine, order } = rules;
-  const named: AcceptStamp[] = [];
+  const predecessors: AcceptStamp[] = [];
   const clients = new Set<ClientId>();
   const end = positionOf(history, last, order);
   let first = end;
@@ -324,23 +337,23 @@ function namedByUnclaimed<Op, Value>(log: Log<Op, Value>, known: Known<Op>, last
     first = at;
     clients.add(write.client);
     // The earliest come first, because they are claimed first and the list is cut.
-    named.unshift(...claimedOperationsOf(write, known, log), ...namesOf(write));
-    named.splice(INHERITED_MAX);
+    predecessors.unshift(...claimedOperationsOf(write, known, log), ...predecessorsOf(write));
+    predecessors.splice(INHERITED_MAX);
   }
-  // A write does not name the earlier one of its client, which it replaces only once it is claimed.
+  // A write does not record the earlier one of its client, which it replaces only once it is claimed.
   for (let at = end - 1; clients.size > 0 && at >= Math.max(0, first - LOOKBACK); at--) {
     const write = history.at(at) as Write<Op>;
     const isLastClaimed = machine.isBlind(write.operation) && seen.includes(write) && clients.delete(write.client);
-    if (isLastClaimed && isReplaced(history, at, rules)) named.unshift(stampOf(write));
+    if (isLastClaimed && isReplaced(history, at, rules)) predecessors.unshift(stampOf(write));
   }
   if (base !== null && base.summary === undefined && isReplaced([base, ...history.slice(first, end + 1)], 0, rules))
-    named.unshift(stampOf(base));
-  return named.slice(0, INHERITED_MAX);
+    predecessors.unshift(stampOf(base));
+  return predecessors.slice(0, INHERITED_MAX);
 }
 
 /**
- * For each unclaimed operation that the write names, the last claimed one of its origin that this name includes. An inherited
- * name includes the earlier operations only where its own is claimed, so until then they would be listed as overwritten.
+ * For each unclaimed operation among the write's predecessors, the last claimed one of its origin that it implies. An inherited
+ * predecessor implies the earlier operations only where it is claimed itself, so until then they would be listed as overwritten.
  */
 function claimedOperationsOf<Op, Value>(
   write: Write<Op>,
@@ -348,11 +361,11 @@ function claimedOperationsOf<Op, Value>(
   { seen, rules }: Log<Op, Value>,
 ): readonly AcceptStamp[] {
   const { machine, order } = rules;
-  if (namedOperationsOf(write, order).every((stamp) => seen.includes(stamp))) return [];
+  if (precedingOperationsOf(write, order).every((stamp) => seen.includes(stamp))) return [];
   const logged = history.slice().filter(({ operation }) => !machine.isBlind(operation));
   const last = new VersionVector();
   for (const stamp of [...(base?.summary?.shares ?? []), ...logged]) {
-    if (seen.includes(stamp) && names(write, stamp, false, order)) last.raise(stamp.origin, stamp.acceptTime);
+    if (seen.includes(stamp) && hasImpliedPredecessor(write, stamp, order)) last.raise(stamp.origin, stamp.acceptTime);
   }
   return Array.from(last.entries(), ([origin, acceptTime]) => ({ origin, acceptTime }));
 }

@@ -57,7 +57,7 @@ export function withWrite<Op, Value>(
   summary: Summary,
   write: Write<Op>,
   rules: Rules<Op, Value>,
-  isEffective = true,
+  { isEffective = true }: { readonly isEffective?: boolean } = {},
 ): Summary {
   const effect = rules.machine.effectOf(write.operation);
   const amount = typeof effect === 'number' && isEffective ? effect : 0;
@@ -144,13 +144,13 @@ export function isRetryOf<Op, Value>(base: Write<Op>, write: Write<Op>, rules: K
   return !hasSameStamp(base, write) && isWithinRetries(Math.abs(base.acceptTime - write.acceptTime), rules);
 }
 
-/** True if the base names the write as a retry. */
+/** True if the base records the write as a retry. */
 export function isRepeat<Op>(base: Write<Op>, write: Write<Op>): boolean {
   return !isDeviceClient(write.client) && base.summary?.repeats.some((stamp) => hasSameStamp(stamp, write)) === true;
 }
 
 /**
- * Records a retry in the base. The base has the name of its last operation only, so after the next one, a replica that
+ * Records a retry in the base. The base identifies only its last operation, so after the next one, a replica that
  * still has the retry could not recognize it otherwise.
  */
 export function withRepeat<Op, Value>(base: Write<Op>, retry: AcceptStamp, rules: Rules<Op, Value>): Write<Op> {
@@ -167,7 +167,7 @@ export function stampsOf<Op>(base: Write<Op>): readonly AcceptStamp[] {
   return [base, ...anchors, ...shares.filter(({ acceptTime }) => acceptTime > opaqueUpTo)];
 }
 
-/** True if the base is a single put or delete. Its summary may still name retries. */
+/** True if the base is a single put or delete. Its summary may still record retries. */
 export function isOneWrite(base: Write<unknown>): boolean {
   if (base.summary === undefined) return true;
   const { anchor, shares, trail, opaqueUpTo } = base.summary;
@@ -236,7 +236,7 @@ export function join<Op, Value>(a: Write<Op>, b: Write<Op>, rules: Rules<Op, Val
 /** The most retries that a base remembers. */
 export const REPEATS_MAX = 16;
 
-/** Builds a base that summarizes several writes, under the stamp, date and name of the last. */
+/** Builds a base that summarizes several writes, under the stamp, date, client and client time of the last. */
 export function totalOf<Op>(last: Write<Op>, operation: Op, summary: Summary, part: true | undefined): Write<Op> {
   const { origin, acceptTime, client, clientTime, key } = last;
   const total: Draft<Op> = { origin, acceptTime, client, clientTime, key, operation, summary };

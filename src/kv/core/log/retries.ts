@@ -41,7 +41,7 @@ function sameOrLater<Op, Value>(
   const base = log.storage.base(key);
   const folded = base !== null && base.client === client && base.clientTime >= clientTime ? base : null;
   if (folded?.clientTime === clientTime) return folded;
-  const { writes, isPast } = log.histories.named(key, client, clientTime);
+  const { writes, isPast } = log.histories.copiesOf(key, client, clientTime);
   const [same = null] = writes;
   if (same !== null || !log.rules.machine.isBlind(operation)) return same;
   if (folded !== null || !isPast) return folded;

@@ -56,8 +56,8 @@ type LogStorage<Op> = Pick<
 interface Receipt {
   /** True if the peer found them missing here, although they are claimed. */
   readonly isRepair?: boolean;
-  /** The writes that the writer may have overwritten without naming them. */
-  readonly unnamed?: VersionVector | null;
+  /** The writes that the writer may have overwritten without recording them as predecessors. */
+  readonly unrecorded?: VersionVector | null;
   /** The vectors of the snapshots that are merged here, but not claimed yet. */
   readonly paged?: readonly VersionVector[];
 }
@@ -65,10 +65,10 @@ interface Receipt {
 interface WriteLogOptions {
   /** True to keep every write until it is compacted, so that operations may read other keys. */
   readonly isWhole: boolean;
-  /** True if every member names the writes that it overwrites, and understands a write without its value. */
+  /** True if every member records the predecessors of its writes, and understands a write without its value. */
   readonly areMembersCurrent: () => boolean;
-  /** True if the writes of the origin name the writes that they overwrote. */
-  readonly namesOverwritten: (origin: Origin) => boolean;
+  /** True if the writes of the origin record their predecessors. */
+  readonly recordsPredecessors: (origin: Origin) => boolean;
   /** False while pruning is forbidden. */
   readonly prunes: () => boolean;
   /**
@@ -85,7 +85,7 @@ interface WriteLogOptions {
 const DEFAULTS: WriteLogOptions = {
   isWhole: false,
   areMembersCurrent: () => true,
-  namesOverwritten: () => true,
+  recordsPredecessors: () => true,
   prunes: () => true,
   mayBeOmitted: () => false,
   beforeChange: () => undefined,
@@ -358,7 +358,7 @@ export class WriteLog<Op, Value> {
       // Reads show the writes of an unfinished transfer too.
       includes: isAny,
       takesEffect: (position: number): boolean => this.histories.takesEffect(key, position),
-      spared: Math.min(this.ledger.sparedBy(write), acceptTime - 1),
+      keptUpTo: Math.min(this.ledger.ownWritesKeptUpTo(write), acceptTime - 1),
       othersAfter: index === null ? undefined : Math.max(index.lastOperation, index.clients.get(write.client).last),
       releases: history.length > 1 && this.#mayHaveLargeValue(key, history),
     };
@@ -438,7 +438,7 @@ export class WriteLog<Op, Value> {
   }
 
   /** Records the conflicts between a received write and the base of its key. False if it is a retry of a compacted one. */
-  #checkAgainstBase(write: Write<Op>, { unnamed, paged }: Receipt): boolean {
+  #checkAgainstBase(write: Write<Op>, { unrecorded, paged }: Receipt): boolean {
     const { key } = write;
     const stored = this.storage.base(key);
     const base = stored ?? this.#tombstoneAfter(write);
@@ -453,7 +453,7 @@ export class WriteLog<Op, Value> {
     // A replica that claimed the base without this write has compacted it without, so the base's writer had not seen it.
     const isPagedWithout = paged?.some((vector) => vector.includes(base) && !vector.includes(write)) === true;
     const isClaimed = this.seen.includes(base) || isPagedWithout;
-    this.ledger.arrived(write, base, { isClaimed, mayHaveSeenBase: unnamed?.includes(base) === true });
+    this.ledger.arrived(write, base, { isClaimed, mayHaveSeenBase: unrecorded?.includes(base) === true });
     return true;
   }
 
@@ -495,7 +495,7 @@ export class WriteLog<Op, Value> {
   #withValue(write: Write<Op>): Write<Op> {
     const { key, client, clientTime, operation } = write;
     if (!isInCausalOrder(write) || !this.rules.machine.isBlind(operation)) return write;
-    const { writes: copies } = this.histories.named(key, client, clientTime);
+    const { writes: copies } = this.histories.copiesOf(key, client, clientTime);
     if (write.valueDropped === true) {
       const whole = copies.find((copy) => copy.valueDropped !== true);
       return whole === undefined ? write : this.#refilled(write, whole.operation);
@@ -576,7 +576,7 @@ export class WriteLog<Op, Value> {
     let since = from;
     for (let at = start; at < history.length; at++) {
       const write = history.at(at) as Write<Op>;
-      if ((write.spares ?? 0) < since && this.rules.machine.isBlind(write.operation))
+      if ((write.keepsOwnWritesUpTo ?? 0) < since && this.rules.machine.isBlind(write.operation))
         since = Math.min(since, this.histories.replacesFrom(write));
     }
     return since;
@@ -732,7 +732,8 @@ export class WriteLog<Op, Value> {
       other.client === write.client && other.acceptTime < write.acceptTime;
     const previous = isDeviceClient(write.client) ? this.storage.history(write.key).findLast(isPrevious) : undefined;
     const first = previous?.acceptTime ?? this.histories.replacesFrom(write);
-    if (first !== write.acceptTime) this.#pruneKey(write.key, write.acceptTime, Math.max(first, write.spares ?? 0));
+    if (first !== write.acceptTime)
+      this.#pruneKey(write.key, write.acceptTime, Math.max(first, write.keepsOwnWritesUpTo ?? 0));
     else this.#dropValues(write.key, write.acceptTime);
   }
 }

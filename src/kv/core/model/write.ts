@@ -42,10 +42,10 @@ export interface Write<Op> extends AcceptStamp {
   /** Also overwritten: each origin's last change after `over`, and what the writes that it replaces overwrote. */
   readonly overToo?: readonly AcceptStamp[];
   /** For a blind write: it does not replace its client's writes up to this accept time. Absent: 0. */
-  readonly spares?: number;
+  readonly keepsOwnWritesUpTo?: number;
   /**
-   * Set once the value was dropped, because it was knowingly overwritten or has expired. The name stays for retries to
-   * yield to, and the expiry for late operations.
+   * Set once the value was dropped, because it was knowingly overwritten or has expired. Its client and client time stay for
+   * retries to yield to, and the expiry for late operations.
    */
   readonly valueDropped?: true;
   /** Set in a base that summarizes more than one put or delete. */
@@ -67,8 +67,14 @@ export function withDate<Op>(write: Write<Op>, date: number): Write<Op> {
   return draft;
 }
 
+/** The flags of a write. An absent one is not set. */
+interface Flags {
+  readonly resubmitted?: boolean | undefined;
+  readonly part?: boolean | undefined;
+}
+
 /** Returns the write with these flags and its date, and no metadata. */
-export function marked<Op>(write: Write<Op>, resubmitted: boolean, part: boolean): Write<Op> {
+export function marked<Op>(write: Write<Op>, { resubmitted, part }: Flags): Write<Op> {
   const { origin, acceptTime, client, clientTime, key, operation } = write;
   const draft: Draft<Op> = { origin, acceptTime, client, clientTime, key, operation };
   if (write.date !== undefined) draft.date = write.date;
@@ -79,7 +85,12 @@ export function marked<Op>(write: Write<Op>, resubmitted: boolean, part: boolean
 
 /** Returns the write with its flags and its date, and no metadata. */
 export function withFlags<Op>(write: Write<Op>): Write<Op> {
-  return marked(write, write.resubmitted === true, write.part === true);
+  return marked(write, write);
+}
+
+/** Returns the write with its date, and neither flags nor metadata. */
+export function plainOf<Op>(write: Write<Op>): Write<Op> {
+  return marked(write, {});
 }
 
 /** The fields that bound the position of a write from below. A write has at most one of them. */
@@ -111,7 +122,10 @@ export function withBound<Op>(write: Write<Op>, bound: number): Write<Op> {
 }
 
 /** The causal metadata of a write. */
-export type Causality = Pick<Write<never>, keyof Bound | 'over' | 'overToo' | 'spares' | 'valueDropped' | 'summary'>;
+export type Causality = Pick<
+  Write<never>,
+  keyof Bound | 'over' | 'overToo' | 'keepsOwnWritesUpTo' | 'valueDropped' | 'summary'
+>;
 
 /** True if any of these fields is set. */
 export function hasMetadata(known: Causality): boolean {
@@ -121,7 +135,9 @@ export function hasMetadata(known: Causality): boolean {
 
 /** Returns the write with these fields. */
 export function withCausality<Op>(write: Write<Op>, known: Causality): Write<Op> {
-  return hasMetadata(known) || known.spares !== undefined || known.summary !== undefined ? copyOf(write, known) : write;
+  return hasMetadata(known) || known.keepsOwnWritesUpTo !== undefined || known.summary !== undefined
+    ? copyOf(write, known)
+    : write;
 }
 
 /** Returns the write with another operation. */
@@ -141,8 +157,8 @@ function copyOf<Op>(write: Write<Op>, known: Causality): Draft<Op> {
   if (over !== undefined) draft.over = over;
   if (overToo !== undefined) draft.overToo = overToo;
   if (valueDropped !== undefined) draft.valueDropped = valueDropped;
-  const { spares = write.spares, summary = write.summary } = known;
-  if (spares !== undefined) draft.spares = spares;
+  const { keepsOwnWritesUpTo = write.keepsOwnWritesUpTo, summary = write.summary } = known;
+  if (keepsOwnWritesUpTo !== undefined) draft.keepsOwnWritesUpTo = keepsOwnWritesUpTo;
   if (summary !== undefined) draft.summary = summary;
   return draft;
 }

@@ -39,7 +39,7 @@ export function historyPage<Op, Value>(
   const most = only === null ? Math.min(writesMax, WRITES_MAX) : Number(isThere);
   const to = Math.min(from + most, history.length);
   const window = windowOf(log, key, from, to);
-  const outcomes = outcomesOf(window.base, window.writes, rules, asOf, window.isSure);
+  const outcomes = outcomesOf(window.base, window.writes, rules, { asOf, allEffective: window.allEffective });
   const writes: PastWrite<Op>[] = [];
   let bytes = 0;
   for (let position = from; position < to && bytes < BYTES_MAX; position++) {
@@ -57,7 +57,7 @@ export function historyPage<Op, Value>(
   const more = only === null && from + writes.length < history.length;
   const isBaseAsked = base !== null && (asked === null || (only !== null && order(base, only) === 0));
   if (!isBaseAsked) return { kind: 'history', base: null, writes, more };
-  const ofBase = window.start === 0 ? outcomes : outcomesOf(base, history, rules, asOf);
+  const ofBase = window.start === 0 ? outcomes : outcomesOf(base, history, rules, { asOf });
   return { kind: 'history', base: baseOf(base, ofBase.base), writes, more };
 }
 

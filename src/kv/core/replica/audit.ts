@@ -42,7 +42,7 @@ function auditTrail<Op, Value>(base: Write<Op>, rules: KeyRules<Op, Value>): voi
   assert(isAscending(writes, rules.order), 'invariant 6: a trail is in stamp order');
   const effects = new Effects(writes, rules);
   assert(
-    writes.every((write) => effects.takeName(write)),
+    writes.every((write) => effects.takeAmongOwn(write)),
     'invariant 7: a trail has one copy of each operation',
   );
 }

@@ -68,7 +68,7 @@ export function loadState<Op, Value>(
     isWhole: terms.history === 'whole',
     uptime,
     areMembersCurrent: () => editions.areCurrent,
-    namesOverwritten: (origin) => editions.namesOverwritten(origin),
+    recordsPredecessors: (origin) => editions.recordsPredecessors(origin),
     prunes: () => !trust?.own(),
     mayBeOmitted: (origin) => trust?.isRestricted(replicaIdOf(origin)) === true,
     beforeChange: (key, write) => {

@@ -44,8 +44,19 @@ export async function cursorNow(probe: Probe, prefix: string, signal: AbortSigna
 
 /** True if restoring the operation replaces the key's value, whatever that is. */
 export function isReplacing(operation: Operation<Uint8Array>): boolean {
-  if (operation.kind !== 'merge') return ['put', 'putIfAbsent', 'delete'].includes(operation.kind);
-  return isWholeValue(operation.procedure, operation.expects !== undefined || operation.expectsAbsent === true);
+  switch (operation.kind) {
+    case 'put':
+    case 'putIfAbsent':
+    case 'delete':
+      return true;
+    case 'increment':
+    case 'append':
+    case 'setAdd':
+    case 'setRemove':
+      return false;
+    case 'merge':
+      return isWholeValue(operation.procedure, operation.expects !== undefined || operation.expectsAbsent === true);
+  }
 }
 
 /** Restores a write and dismisses its conflict. Returns the stamp of the key's value afterwards. */

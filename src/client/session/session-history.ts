@@ -130,7 +130,11 @@ export function restoring(page: Page, key: string, stamp: Stamp): KvOperation {
       return { kind: 'put', value: operation.value };
     case 'delete':
       return operation;
-    default: {
+    case 'increment':
+    case 'append':
+    case 'setAdd':
+    case 'setRemove':
+    case 'merge': {
       const isLost =
         fate.kind === 'overwritten' || fate.kind === 'expired' || (fate.kind === 'no-effect' && LOST.has(fate.rule));
       if (isLost) return asSent(operation);

@@ -66,7 +66,10 @@ export function toWire(operation: KvOperation): WireOperation {
       const expected = expects === null ? {} : { expects: expects !== 'absent' && toData(expects) };
       return { kind: 'merge', value: toData(value), procedure, ...expected, ...(reads === undefined ? {} : { reads }) };
     }
-    default:
+    case 'delete':
+    case 'increment':
+    case 'setAdd':
+    case 'setRemove':
       return operation;
   }
 }

@@ -18,7 +18,7 @@ import {
   WRITERS_MAX,
   WROTE_MAX,
 } from '../protocol/limits.js';
-import type { DeviceMessage, Edit, PushedWrite, SyncRequest } from '../protocol/messages.js';
+import type { DeviceMessage, Edit, PushedWrite, SyncRequest, WireOperation } from '../protocol/messages.js';
 import { isUserName } from '../protocol/values.js';
 
 /** Tests one value. Unknown fields are ignored, so that a later version may add some. */
@@ -90,7 +90,7 @@ const OPERATION = kinds({
     expects: optional(or(false, isData)),
     reads: optional(list(text(), BATCH_PARTS_MAX)),
   },
-});
+} satisfies Record<WireOperation['kind'], Fields>);
 
 const WRITE = object({
   number: integer(NUMBER_MAX),

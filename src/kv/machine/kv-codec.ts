@@ -26,6 +26,8 @@ const KINDS = {
   readingMerge: 13,
 } as const satisfies Readonly<Record<KvOperation['kind'], number>> & Readonly<Record<string, number>>;
 
+type KindNumber = (typeof KINDS)[keyof typeof KINDS];
+
 const NOTHING = new Uint8Array();
 
 export function kindOf(operation: KvOperation): number {
@@ -59,7 +61,8 @@ export function bodyOf(operation: KvOperation): Uint8Array {
       return bodyOfMerge(operation);
     case 'total':
       return operation.expires === undefined ? operation.value : expiringBody(operation.expires, null, operation.value);
-    default: {
+    case 'put':
+    case 'putIfAbsent': {
       const { ttlMs, expires, value } = operation;
       return expires === undefined ? value : expiringBody(ttlMs ?? 0, expires, value);
     }
@@ -69,7 +72,8 @@ export function bodyOf(operation: KvOperation): Uint8Array {
 /** Shared, because every write that has lost its value decodes as a delete. */
 const DELETE: KvOperation = /* @__PURE__ */ Object.freeze({ kind: 'delete' });
 
-function decode(kind: number, body: Uint8Array): KvOperation {
+function decode(stored: number, body: Uint8Array): KvOperation {
+  const kind = stored as KindNumber;
   switch (kind) {
     case KINDS.put:
       return { kind: 'put', value: body };
@@ -98,6 +102,9 @@ function decode(kind: number, body: Uint8Array): KvOperation {
       return expiringFrom('putIfAbsent', body);
     case KINDS.expiringTotal:
       return { kind: 'total', expires: timeFrom(body, 0), value: valueFrom(body, TIME_BYTES) };
+    default:
+      // Only invalid input gets here: a kind without a case does not compile.
+      kind satisfies never;
   }
   throw new RangeError(`invalid operation: kind ${kind} with ${body.length} bytes`);
 }
@@ -120,7 +127,10 @@ function detached(operation: KvOperation, slab?: Slab): KvOperation {
       const bytes = unshared(operation.bytes, slab);
       return bytes === operation.bytes ? operation : { kind: 'append', bytes };
     }
-    default: {
+    case 'put':
+    case 'putIfAbsent':
+    case 'total':
+    case 'merge': {
       // `expects` of a merge was copied when the merge was decoded.
       const value = unshared(operation.value, slab);
       if (value === operation.value) return operation;

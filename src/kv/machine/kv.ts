@@ -35,7 +35,7 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
     find: (name, isExact) => (isExact ? undefined : INEXACT_PROCEDURES.get(name)) ?? procedures.find(name),
   };
   return {
-    isBlind: ({ kind }) => kind === 'put' || kind === 'delete' || kind === 'total',
+    isBlind,
     begin: (before, expires) => new KvFolding(before, expires ?? null, finder),
     accepted,
     hasTtl: (operation) => mayExpire(operation) && operation.ttlMs !== undefined,
@@ -58,11 +58,7 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
     // replicas would expire the same write at different times, depending on the copy from which they refilled it.
     refilled: (left, copy) => (left.kind === 'put' && copy.kind === 'put' ? { ...left, value: copy.value } : copy),
     isDelete: ({ kind }) => kind === 'delete',
-    effectOf: (operation) => {
-      if (operation.kind === 'increment') return operation.by;
-      if (operation.kind === 'setAdd') return 'union';
-      return operation.kind === 'putIfAbsent' ? 'seed' : 'other';
-    },
+    effectOf,
     isIdempotent: (operation) => operation.kind === 'putIfAbsent' || slotsOf(operation) !== null,
     slotsOf,
     bytes: kvOperationCodec,
@@ -93,6 +89,40 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
     sizeOfValue: (value) => value.length,
     equal: (a, b) => areSame(asSent(a), asSent(b)),
   };
+}
+
+function isBlind({ kind }: KvOperation): boolean {
+  switch (kind) {
+    case 'put':
+    case 'delete':
+    case 'total':
+      return true;
+    case 'increment':
+    case 'append':
+    case 'setAdd':
+    case 'setRemove':
+    case 'putIfAbsent':
+    case 'merge':
+      return false;
+  }
+}
+
+function effectOf(operation: KvOperation): ReturnType<StateMachine<KvOperation, Uint8Array>['effectOf']> {
+  switch (operation.kind) {
+    case 'increment':
+      return operation.by;
+    case 'setAdd':
+      return 'union';
+    case 'putIfAbsent':
+      return 'seed';
+    case 'put':
+    case 'delete':
+    case 'total':
+    case 'append':
+    case 'setRemove':
+    case 'merge':
+      return 'other';
+  }
 }
 
 /** Pins the fields on which all replicas must agree: the expiry, and whether a merge is exact. */
@@ -147,7 +177,8 @@ function sizeOf(operation: KvOperation): number {
       return mergeBytes(operation);
     case 'total':
       return operation.value.length;
-    default:
+    case 'put':
+    case 'putIfAbsent':
       return operation.value.length + (operation.ttlMs === undefined ? 0 : TTL_BYTES);
   }
 }
@@ -197,7 +228,8 @@ export function checkOperation(operation: KvOperation): BaristaError | null {
         'clients cannot write a total: replicas create it during compaction',
         'Send the original operation.',
       );
-    default:
+    case 'put':
+    case 'putIfAbsent':
       return checkTtl(operation) ?? checkValue(operation.value);
   }
 }

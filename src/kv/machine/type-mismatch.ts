@@ -37,7 +37,10 @@ export function mayMismatch(operation: KvOperation): boolean {
       return true;
     case 'merge':
       return MERGES.has(operation.procedure);
-    default:
+    case 'put':
+    case 'putIfAbsent':
+    case 'delete':
+    case 'total':
       return false;
   }
 }
@@ -67,7 +70,10 @@ export function describeMismatch(operation: KvOperation, current: Uint8Array | u
     }
     case 'merge':
       return describeMergeMismatch(operation, current);
-    default:
+    case 'put':
+    case 'putIfAbsent':
+    case 'delete':
+    case 'total':
       return null;
   }
 }

@@ -59,7 +59,9 @@ interface OperationEvent {
 }
 
 /** A read-modify-write operation. */
-export type ChangeName = 'increment' | 'append' | 'setAdd' | 'setRemove' | 'putIfAbsent' | 'merge';
+export type ChangeName = (typeof CHANGES)[number];
+
+export const CHANGES = ['increment', 'append', 'setAdd', 'setRemove', 'putIfAbsent', 'merge'] as const;
 
 export interface WriteEvent extends OperationEvent {
   readonly type: 'write';

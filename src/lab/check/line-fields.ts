@@ -1,6 +1,6 @@
 import { TIME_MAX } from '../../base/limits.js';
 import type { DeviceEvent } from './device/events.js';
-import type { InnerEvent } from './history.js';
+import { CHANGES, type InnerEvent } from './history.js';
 import { carriedByMerge } from './merge.js';
 
 /** A condition that a field must meet. `what` describes it in error messages. */
@@ -55,7 +55,6 @@ const operation = { client: name, key: name, begin: moment, end: orNull(moment),
 const code = optional(name);
 const texts = listOf(text.is, 'texts');
 const entries = tuples('entries: [key, value]', name, text);
-const CHANGES = ['increment', 'append', 'setAdd', 'setRemove', 'putIfAbsent', 'merge'];
 
 /** All fields of each type of line. */
 export const LINES: Readonly<Record<LineType, Fields>> = {

@@ -78,7 +78,7 @@ function whatOf(operation: KvOperation, clock: ClockKind): Pick<LoggedWrite, 'va
     }
     case 'putIfAbsent':
       return { value: shownOf(operation.value), change: operation.kind, ...ttlOf(operation, clock) };
-    default:
+    case 'total':
       return { value: shownOf(operation.value), change: operation.kind };
   }
 }

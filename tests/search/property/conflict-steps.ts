@@ -27,10 +27,11 @@ export const OPERATIONS = {
 
 export const withOperation = (step) => ({ ...step, operation: OPERATIONS[step.operation] });
 
-export function play(steps): void {
+export function play(steps): World {
   const world = new World('pruned');
   for (const step of steps) world.step(withOperation(step));
   world.end();
+  return world;
 }
 
 const STORY_FIELDS = {
@@ -44,12 +45,12 @@ const STORY_FIELDS = {
   push: ['who', 'at'],
 };
 
-export function playStory(story: string): void {
+export function playStory(story: string): World {
   const parsed = (word) => (/^(\d+|true)$/.test(word) ? JSON.parse(word) : word);
   // A step is on the key k, unless it names another, as in `write:l`.
   const stepIn = ([name, ...words]) => {
     const [kind, key = 'k'] = name.split(':');
     return { kind, key, ...Object.fromEntries(words.map((word, i) => [STORY_FIELDS[kind][i], parsed(word)])) };
   };
-  play(story.split('; ').map((step) => stepIn(step.split(' '))));
+  return play(story.split('; ').map((step) => stepIn(step.split(' '))));
 }

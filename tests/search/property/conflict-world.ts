@@ -110,8 +110,22 @@ export class World {
   }
 
   /** The conflicts at each replica. */
-  lists(): string[][] {
-    return this.#replicas.map((it) => conflictsOf(it).map((one) => `${nameOf(one)} ${one.rule}`));
+  lists(): { name: string; rule: string }[][] {
+    return this.#replicas.map((it) => conflictsOf(it).map((one) => ({ name: nameOf(one), rule: one.rule })));
+  }
+
+  /**
+   * True if compaction may have removed the conflict of this write (docs/reference/known-issues.md). It is a patch on a key
+   * with a retry, and writers that had received it have set all its fields again.
+   */
+  mayHaveDropped(name: string): boolean {
+    const patch = this.#writes.get(name);
+    if (!this.#hasCompacted || patch === undefined || !this.#retried.has(patch.key)) return false;
+    const fieldsOf = ({ operation }) =>
+      kvMachine.isPatch(operation) ? Object.keys(JSON.parse(new TextDecoder().decode(operation.value))) : [];
+    const hadPatch = (it) => it.key === patch.key && this.#known.get(nameWrite(it))?.claimed.includes(patch);
+    const setAgain = [...this.#writes.values()].filter(hadPatch).flatMap(fieldsOf);
+    return kvMachine.isPatch(patch.operation) && fieldsOf(patch).every((field) => setAgain.includes(field));
   }
 
   /** Makes a replica read its clock and store its state, which a change of the horizon does. */
@@ -288,7 +302,7 @@ export class World {
       const whole = losers
         .filter(({ write }) => this.#isExact(key, write))
         .map(({ write }) => nameWrite(write))
-        .filter((name) => !dismissals.has(name));
+        .filter((name) => !dismissals.has(name) && (listed.has(name) || !this.mayHaveDropped(name)));
       // A compacted patch stays listed if its device replaces only the fields that its compacted patches had left.
       const isKept = (it) =>
         replica.status.base > 0 &&
@@ -307,8 +321,8 @@ export class World {
       expect(own, `the conflicts at ${replica.id}, and those of the whole history`).toEqual(whole);
     }
     for (const [name, [conflict, vector]] of this.#final) {
-      if (seen.dominates(vector) && !dismissals.has(name) && !this.#isReplacedByDevice(conflict))
-        expect(listed, 'a stable conflict stays').toContain(name);
+      const mayBeGone = dismissals.has(name) || this.#isReplacedByDevice(conflict) || this.mayHaveDropped(name);
+      if (seen.dominates(vector) && !mayBeGone) expect(listed, 'a stable conflict stays').toContain(name);
     }
     const isStable = (named) => named === null || replica.reader.stateOf(named.stamp, NOTHING_HEARD).stable;
     for (const conflict of exact) {

@@ -53,26 +53,30 @@ test('each replica lists the conflicts of the whole history, and each reader rec
   fc.assert(fc.property(mixes(), play), search);
 });
 
-test('so it is with devices', LONG, () => {
+test('replicas list the same conflicts when devices write offline', LONG, () => {
   fc.assert(fc.property(mixes({ hasDevices: true }), play), search);
 });
 
 // A long history soon overwrites each key, and so rarely compacts one that has expired or was never written.
-test('so it is if a device writes offline while one replica compacts the first writes of a key', LONG, () => {
-  const scenes = fc.subarray(ALL, { minLength: 2, maxLength: 4 }).chain((names) => {
-    const operation = fc.constantFrom(...names);
-    const step = fc.oneof(
-      stepOf(2, 'write', { at: replica, client: fc.constantFrom('ana', 'ben'), key: fc.constant('k'), operation }),
-      stepOf(2, 'edit', { who, key: fc.constant('k'), operation }),
-      stepOf(1, 'push', { who, at: replica }),
-    );
-    const steps = fc.array(step, { maxLength: 4, size: 'max' });
-    return fc
-      .tuple(steps, replica, steps)
-      .map(([before, at, after]) => [...before, { kind: 'sync' }, { kind: 'compact', at }, ...after]);
-  });
-  fc.assert(fc.property(scenes, play), search);
-});
+test(
+  'replicas list the same conflicts if one compacts the first writes of a key while a device is offline',
+  LONG,
+  () => {
+    const scenes = fc.subarray(ALL, { minLength: 2, maxLength: 4 }).chain((names) => {
+      const operation = fc.constantFrom(...names);
+      const step = fc.oneof(
+        stepOf(2, 'write', { at: replica, client: fc.constantFrom('ana', 'ben'), key: fc.constant('k'), operation }),
+        stepOf(2, 'edit', { who, key: fc.constant('k'), operation }),
+        stepOf(1, 'push', { who, at: replica }),
+      );
+      const steps = fc.array(step, { maxLength: 4, size: 'max' });
+      return fc
+        .tuple(steps, replica, steps)
+        .map(([before, at, after]) => [...before, { kind: 'sync' }, { kind: 'compact', at }, ...after]);
+    });
+    fc.assert(fc.property(scenes, play), search);
+  },
+);
 
 // An interrupted pull delivers different writes if some are pruned, so the two clusters would not do the same.
 test('a cluster that prunes and compacts lists the same conflicts as one that does neither', LONG, () => {
@@ -84,7 +88,9 @@ test('a cluster that prunes and compacts lists the same conflicts as one that do
         for (const world of [pruned, whole]) world.storeClocks(step.at);
       pruned.step(step);
       if (step.kind !== 'compact') whole.step(step);
-      expect(pruned.lists()).toEqual(whole.lists());
+      const lists = pruned.lists();
+      const isDropped = (name, at) => !lists[at].some((it) => it.name === name) && pruned.mayHaveDropped(name);
+      expect(lists).toEqual(whole.lists().map((list, at) => list.filter(({ name }) => !isDropped(name, at))));
     }
   };
   fc.assert(fc.property(mixes({ isCut: false }), compare), search);
@@ -95,4 +101,4 @@ const STORIES = readFileSync(new URL('conflict-stories.txt', import.meta.url), '
   .split('\n')
   .slice(1);
 
-test.each(STORIES)('%s', playStory);
+test.each(STORIES)('%s', (story) => void playStory(story));

@@ -27,11 +27,9 @@ export const OPERATIONS = {
 
 export const withOperation = (step) => ({ ...step, operation: OPERATIONS[step.operation] });
 
-export function play(steps): World {
-  const world = new World('pruned');
+export function play(steps, world = new World('pruned')): void {
   for (const step of steps) world.step(withOperation(step));
   world.end();
-  return world;
 }
 
 const STORY_FIELDS = {
@@ -45,12 +43,13 @@ const STORY_FIELDS = {
   push: ['who', 'at'],
 };
 
-export function playStory(story: string): World {
+export function playStory(story: string, world?: World): void {
   const parsed = (word) => (/^(\d+|true)$/.test(word) ? JSON.parse(word) : word);
   // A step is on the key k, unless it names another, as in `write:l`.
   const stepIn = ([name, ...words]) => {
     const [kind, key = 'k'] = name.split(':');
     return { kind, key, ...Object.fromEntries(words.map((word, i) => [STORY_FIELDS[kind][i], parsed(word)])) };
   };
-  return play(story.split('; ').map((step) => stepIn(step.split(' '))));
+  const steps = story.split('; ').map((step) => stepIn(step.split(' ')));
+  play(steps, world);
 }

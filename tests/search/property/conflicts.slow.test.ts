@@ -101,4 +101,4 @@ const STORIES = readFileSync(new URL('conflict-stories.txt', import.meta.url), '
   .split('\n')
   .slice(1);
 
-test.each(STORIES)('%s', (story) => void playStory(story));
+test.each(STORIES)('%s', (story) => playStory(story));

@@ -23,7 +23,9 @@ import { tailOf } from './tail.js';
 const CHANGED_KEYS_MAX = 262_144;
 /** The state is saved once this many writes were judged, so that a restart need not walk through more. */
 const UNSAVED_WRITES_MAX = 4_096;
-/** A background step judges about as many writes as this many steps compact. It leaves longer histories to a listing. */
+/**
+ * A background step judges about as many writes as this many steps compact. It leaves longer histories to a listing.
+ */
 const JUDGED_STEPS = 2;
 /** In the background, a long history is judged whole only if it is at most this many times as long as its new part. */
 const REJUDGED_RATIO = 4;
@@ -64,8 +66,8 @@ interface KeyConflicts {
 }
 
 /**
- * Keeps the conflicts of all keys, so that listing them does not read the log. A change that may cause a conflict marks its
- * key, which is judged in the background or by the next listing. An ordinary update marks nothing.
+ * Keeps the conflicts of all keys, so that listing them does not read the log. A change that may cause a conflict marks
+ * its key, which is judged in the background or by the next listing. An ordinary update marks nothing.
  *
  * Only two things are stored: the keys with conflicts in the log, and the vector `judged`.
  */
@@ -251,7 +253,9 @@ export class ConflictIndex<Op, Value> {
     return left;
   }
 
-  /** True if the write is the first on its key, or a put or delete that knew the last one. It then causes no conflict. */
+  /**
+   * True if the write is the first on its key, or a put or delete that knew the last one. It then causes no conflict.
+   */
   #isUpdate(write: Write<Op>, position: number): boolean {
     const log = this.#log;
     const { key, operation } = write;

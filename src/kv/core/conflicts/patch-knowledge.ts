@@ -25,8 +25,8 @@ export function patchKnowsBase<Op>(patch: Write<Op>, base: Write<Op>, order: Sta
 }
 
 /**
- * The predecessors of a reopened device's patch include its own earlier patches. Its server may have accepted those after a put that the device has not
- * seen, so they do not show which put it had.
+ * The predecessors of a reopened device's patch include its own earlier patches. Its server may have accepted those
+ * after a put that the device has not seen, so they do not show which put it had.
  */
 export function knowsPut<Op>(patch: Write<Op>, put: AcceptStamp, order: StampOrder): boolean {
   if (!isDeviceClient(patch.client)) return knows(patch, put);

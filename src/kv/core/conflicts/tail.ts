@@ -8,8 +8,8 @@ import { SUCCESSORS_MAX } from './later-writes.js';
 import { patchKnows, patchKnowsBase } from './patch-knowledge.js';
 
 /**
- * The end of a key's history, if the new writes at or after the accept time `from` can change no conflict before it; else null.
- * So a busy counter, or a document that is being typed, is not replayed whole each time it is judged.
+ * The end of a key's history, if the new writes at or after the accept time `from` can change no conflict before it;
+ * else null. So a busy counter, or a document that is being typed, is not replayed whole each time it is judged.
  */
 export function tailOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, from: number): KeyWindow<Op> | null {
   const { isBlind, isPatch } = log.rules.machine;

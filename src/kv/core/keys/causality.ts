@@ -4,10 +4,11 @@ import type { KeyRules } from '../model/key-rules.js';
 import { type AcceptStamp, hasSameStamp, type StampOrder, type Write } from '../model/write.js';
 
 /*
- * What a write knew of the other writes on its key. Stamps order writes, but cannot tell an update from a conflict. So a
- * put or delete carries two records, which `recording.ts` makes:
+ * What a write knew of the other writes on its key. Stamps order writes, but cannot tell an update from a conflict. So
+ * a put or delete carries two records, which `recording.ts` makes:
  *
- * - Its *predecessors*, in `over` and `overToo`, are the writes whose result it overwrote knowingly. A patch has them too.
+ * - Its *predecessors*, in `over` and `overToo`, are the writes whose result it overwrote knowingly. A patch has them
+ *   too.
  * - It *replaces* the earlier writes of its own client, except those up to `keepsOwnWritesUpTo`.
  *
  * An overwritten write that is neither a predecessor nor replaced is a conflict. Only replaced writes are pruned.
@@ -18,7 +19,9 @@ export function predecessorsOf<Op>({ over, overToo = [] }: Write<Op>): readonly 
   return over === undefined ? overToo : [over, ...overToo];
 }
 
-/** For each origin, the last operation among the predecessors. It implies that origin's earlier ones, back to `over`. */
+/**
+ * For each origin, the last operation among the predecessors. It implies that origin's earlier ones, back to `over`.
+ */
 export function precedingOperationsOf<Op>(
   { over, overToo = [] }: Write<Op>,
   order: StampOrder,
@@ -26,7 +29,9 @@ export function precedingOperationsOf<Op>(
   return over === undefined || overToo.length === 0 ? overToo : overToo.filter((stamp) => order(stamp, over) > 0);
 }
 
-/** True if the write records this very stamp as a predecessor. That is the only way in which a put or delete can be one. */
+/**
+ * True if the write records this very stamp as a predecessor. That is the only way in which a put or delete can be one.
+ */
 export function hasRecordedPredecessor<Op>({ over, overToo }: Write<Op>, other: AcceptStamp): boolean {
   if (over !== undefined && hasSameStamp(over, other)) return true;
   return overToo?.some((stamp) => hasSameStamp(stamp, other)) === true;
@@ -46,12 +51,15 @@ export function hasPredecessor<Op, Value>(write: Write<Op>, other: Write<Op>, ru
     : hasImpliedPredecessor(write, other, rules.order);
 }
 
-/** The `keepsOwnWritesUpTo` of a write that says explicitly that it keeps none. It is the least value that the encoding has. */
+/**
+ * The `keepsOwnWritesUpTo` of a write that says explicitly that it keeps none. It is the least value that the encoding
+ * has.
+ */
 export const KEEPS_NO_OWN_WRITES = 1;
 
 /**
- * The accept time up to which a put or delete keeps its client's earlier writes, instead of replacing them. It keeps those
- * before an operation among its predecessors, since they may be the input of that operation.
+ * The accept time up to which a put or delete keeps its client's earlier writes, instead of replacing them. It keeps
+ * those before an operation among its predecessors, since they may be the input of that operation.
  */
 export function ownWritesKeptUpTo<Op>(write: Write<Op>, order: StampOrder): number {
   let upTo = write.keepsOwnWritesUpTo ?? 0;
@@ -75,7 +83,9 @@ export function replaces<Op>(later: Write<Op>, write: Write<Op>, order: StampOrd
   );
 }
 
-/** True if the predecessors of a write show that its writer had the earlier write `other`, or a put or delete after it. */
+/**
+ * True if the predecessors of a write show that its writer had the earlier write `other`, or a put or delete after it.
+ */
 export function hasSeen<Op>({ over, overToo = [] }: Write<Op>, other: AcceptStamp): boolean {
   if (over !== undefined && (hasSameStamp(over, other) || over.acceptTime > other.acceptTime)) return true;
   return overToo.some((stamp) => stamp.origin === other.origin && stamp.acceptTime >= other.acceptTime);
@@ -87,8 +97,8 @@ export function knows<Op>(write: Write<Op>, other: AcceptStamp): boolean {
 }
 
 /**
- * The put that a write overwrote, if the log is compacted past it and yet has the earlier `base`; else null. A put whose value
- * was dropped leaves no base when it is compacted, so its only trace is in the write that overwrote it.
+ * The put that a write overwrote, if the log is compacted past it and yet has the earlier `base`; else null. A put
+ * whose value was dropped leaves no base when it is compacted, so its only trace is in the write that overwrote it.
  */
 export function droppedPutOf<Op>(
   { over }: Write<Op>,

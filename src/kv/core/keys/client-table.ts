@@ -36,8 +36,9 @@ function hashOfClient(client: ClientId): number {
 }
 
 /**
- * Counts the writes of each client on one key. With a session for each request, every write has its own client, so this is
- * a hash table of numbers, without the clients' IDs. Clients with equal hashes count as one, which only loosens the bounds.
+ * Counts the writes of each client on one key. With a session for each request, every write has its own client, so this
+ * is a hash table of numbers, without the clients' IDs. Clients with equal hashes count as one, which only loosens the
+ * bounds.
  */
 export class ClientTable {
   #slots = new Float64Array(FIELDS * SLOTS_MIN);

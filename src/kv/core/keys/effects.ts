@@ -71,7 +71,8 @@ export class Effects<Op, Value> {
   /** Like `take`, but considers only the writes of the same client. */
   takeAmongOwn(write: Write<Op>): boolean {
     if (this.yields(write)) return false;
-    // Some replicas lack a withdrawn write, so no other yields to it. Its value still counts, since sessions may need it.
+    // Some replicas lack a withdrawn write, so no other yields to it. Its value still counts, since sessions may need
+    // it.
     if (this.#isWithdrawn?.(write) === true) return setsValue(write, this.#rules);
     const client = this.#clients.get(write.client);
     if (client === undefined) this.#clients.set(write.client, { highest: write.clientTime, effective: [write] });

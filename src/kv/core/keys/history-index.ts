@@ -36,7 +36,10 @@ export class HistoryIndex<Op, Value> {
   /** The stamps by client time, in order, of the clients for which `clients` could not answer. */
   readonly #listed = new Map<ClientId, Map<number, readonly AcceptStamp[]>>();
   #listedWrites = 0;
-  /** The writes with predecessors other than the write before them, and those that may replace earlier ones of their clients. */
+  /**
+   * The writes with predecessors other than the write before them, and those that may replace earlier ones of their
+   * clients.
+   */
   readonly #overwriting = new Spans();
   readonly #replacing = new Spans();
 
@@ -110,8 +113,8 @@ export class HistoryIndex<Op, Value> {
   }
 
   /**
-   * The accept time of the last write that may have one of these as a predecessor, replace it or yield to it. They begin the history. It
-   * leaves out the next put or delete, if that only overwrites the write before it.
+   * The accept time of the last write that may have one of these as a predecessor, replace it or yield to it. They
+   * begin the history. It leaves out the next put or delete, if that only overwrites the write before it.
    */
   lastAffecting(writes: readonly Write<Op>[]): number {
     for (const spans of [this.#overwriting, this.#replacing]) spans.trim(writes[0]?.acceptTime ?? 0);

@@ -47,8 +47,9 @@ interface Cached<Op, Value> {
 }
 
 /**
- * A bounded in-memory cache for long histories. It indexes writes by client and client time, to recognize retries, and keeps save points: the
- * values at a few positions, denser towards the end. So a read replays only the writes after the nearest save point.
+ * A bounded in-memory cache for long histories. It indexes writes by client and client time, to recognize retries, and
+ * keeps save points: the values at a few positions, denser towards the end. So a read replays only the writes after the
+ * nearest save point.
  */
 export class LongHistories<Op, Value> {
   readonly #storage: Source<Op>;
@@ -221,8 +222,8 @@ export class LongHistories<Op, Value> {
   }
 
   /**
-   * Runs `compact`, which moves the first `count` writes into the base and leaves the others as they are. The values after
-   * them stay valid, or a busy counter would be replayed whole after each step of compaction.
+   * Runs `compact`, which moves the first `count` writes into the base and leaves the others as they are. The values
+   * after them stay valid, or a busy counter would be replayed whole after each step of compaction.
    */
   compacting(key: string, count: number, compact: () => void): void {
     const cached = this.#cache.peek(key);

@@ -23,7 +23,9 @@ export interface KeyOutcomes {
   readonly writes: readonly Fate[];
   /** The positions of the overruled writes. They count as overwritten, although they never took effect. */
   readonly overruled: ReadonlySet<number>;
-  /** For each value that has expired, the first write that found it so. The writes from there on concern another value. */
+  /**
+   * For each value that has expired, the first write that found it so. The writes from there on concern another value.
+   */
   readonly restarting: ReadonlySet<Write<unknown>>;
 }
 
@@ -69,8 +71,8 @@ function outcomesOver<Op, Value>(
 }
 
 /**
- * Applies the writes of a key in stamp order, and notes the outcome of each. The rule: a write that changes the value is
- * effective until a put or delete overwrites it, or the value expires.
+ * Applies the writes of a key in stamp order, and notes the outcome of each. The rule: a write that changes the value
+ * is effective until a put or delete overwrites it, or the value expires.
  */
 class OutcomeReplay<Op, Value> {
   readonly #base: Write<Op> | null;
@@ -91,7 +93,9 @@ class OutcomeReplay<Op, Value> {
   #last: Write<Op> | null;
   /** The base, merged with the late puts and deletes so far. */
   #compacted: Write<Op> | null;
-  /** True after an expired floor or an overwritten put, whose value was dropped. Later operations have no known input. */
+  /**
+   * True after an expired floor or an overwritten put, whose value was dropped. Later operations have no known input.
+   */
   #isValueDropped: boolean;
   /** True once a put or delete of the history has taken effect. */
   #isBaseOverwritten = false;
@@ -169,7 +173,10 @@ class OutcomeReplay<Op, Value> {
     this.#wasFoundExpired = isExpired && !hasChanged;
   }
 
-  /** A retry yields to its first copy or to a later write of its client. A device's put loses to one that was made later. */
+  /**
+   * A retry yields to its first copy or to a later write of its client. A device's put loses to one that was made
+   * later.
+   */
   #ifYieldedOrOverruled(write: Write<Op>): Fate | null {
     const effects = this.#effects;
     if (effects === null) return null;
@@ -199,7 +206,9 @@ class OutcomeReplay<Op, Value> {
     return isVoid(write) ? { kind: 'no-effect', rule: 'outdated', by: this.#lastName } : null;
   }
 
-  /** A write that arrived after later ones were compacted is joined with the base, since it cannot be applied in order. */
+  /**
+   * A write that arrived after later ones were compacted is joined with the base, since it cannot be applied in order.
+   */
   #ifDecidedByBase(write: Write<Op>): Fate | null {
     const rules = this.#rules;
     if (this.#compacted === null || !isDecidedByBase(this.#compacted, write, rules)) return null;

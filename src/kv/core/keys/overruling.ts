@@ -34,8 +34,8 @@ function dateMadeOf<Op>(write: Write<Op>): number {
 }
 
 /**
- * Corrects the `estimate` of the accept time at `date`, so that it follows the writes that were made by then, and precedes
- * the others. The estimate is wrong if accept times have jumped since, or were ahead and no longer are.
+ * Corrects the `estimate` of the accept time at `date`, so that it follows the writes that were made by then, and
+ * precedes the others. The estimate is wrong if accept times have jumped since, or were ahead and no longer are.
  */
 export function placedByDate<Op>(estimate: number, date: number, entries: readonly KeyEntry<Op>[]): number {
   let least = 0;
@@ -63,7 +63,10 @@ export function isOverruled<Op>(write: Write<Op>, machine: Machine<Op>): boolean
   return write.overruled === true && isOverrulable(write, machine);
 }
 
-/** Returns the write with the record that it is overruled. It keeps its predecessors, as it does where the order overrules it. */
+/**
+ * Returns the write with the record that it is overruled. It keeps its predecessors, as it does where the order
+ * overrules it.
+ */
 export function overruled<Op>(write: Write<Op>): Write<Op> {
   return withCausality(write, { overruled: true });
 }
@@ -76,14 +79,15 @@ export function overrules<Op>(earlier: Write<Op>, write: Write<Op>): boolean {
 /** True if a base overrules the write. As in the log, only a put or delete does, or the replicas would differ. */
 export function isOverruledByBase<Op>(base: Write<Op>, write: Write<Op>, machine: BaseMachine<Op>): boolean {
   if (!isOverrulable(write, machine) || isOverruled(write, machine) || !isPutOrDelete(base, machine)) return false;
-  // A stored tombstone may lack the time at which a device made its put. The stamp is later, and would overrule too much.
+  // A stored tombstone may lack the time at which a device made its put. The stamp is later, and would overrule too
+  // much.
   if (isDeviceClient(base.client) && boundOf(base) === undefined) return false;
   return base.acceptTime < write.acceptTime && overrules(base, write);
 }
 
 /**
- * True if a base has the stamp of a put or delete. Operations that leave their key absent are compacted to a delete too, but
- * that has the stamp of an operation.
+ * True if a base has the stamp of a put or delete. Operations that leave their key absent are compacted to a delete
+ * too, but that has the stamp of an operation.
  */
 export function isPutOrDelete<Op>(base: Write<Op>, machine: BaseMachine<Op>): boolean {
   const { operation, summary } = base;

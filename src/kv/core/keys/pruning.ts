@@ -21,19 +21,22 @@ import { positionOf, writeAt } from './key-history.js';
 const NOTHING: readonly never[] = [];
 
 /*
- * Pruning. The rule: when a client puts or deletes a key again, its earlier put or delete of that key leaves the log, without
- * waiting for other replicas. Writes of different clients never prune each other, so that a loser can be listed as a conflict.
+ * Pruning. The rule: when a client puts or deletes a key again, its earlier put or delete of that key leaves the log,
+ * without waiting for other replicas. Writes of different clients never prune each other, so that a loser can be listed
+ * as a conflict.
  *
  * A put or delete is *blind*, since it does not read the key. The exceptions, each with its function:
  *
  * - `isPrunable`: other operations stay, and so do totals, and all writes if merges can read other keys.
  * - `isReplaced`: no write is pruned across an operation, or by a write that `seen` does not cover.
  * - `standsInFor`: a write stays while it is the only evidence that another was overwritten knowingly.
- * - `covers`: a write stays if the later one records that it must, as the loser of a conflict or the input of an operation.
+ * - `covers`: a write stays if the later one records that it must, as the loser of a conflict or the input of an
+ *   operation.
  * - `replacedBatch`: the parts of a batch are pruned together, so that an interrupted transfer delivers all or none.
  *
- * `replacedSince` applies the same rule to many new writes in one pass. A *total* is the compacted result of several writes. A write is
- * *claimed* if the version vector `seen` covers it. causality.ts defines the *predecessors* and the *reach* of a write.
+ * `replacedSince` applies the same rule to many new writes in one pass. A *total* is the compacted result of several
+ * writes. A write is *claimed* if the version vector `seen` covers it. causality.ts defines the *predecessors* and the
+ * *reach* of a write.
  */
 
 /** Which writes a log holds. */
@@ -88,8 +91,9 @@ export function isPrunedOnArrival<Op, Value>(
 }
 
 /**
- * True if `later` replaces the write, and says all that it says about other writes. A client that has moved may overwrite its
- * write at a replica that lacks it. That write is then the only evidence that its predecessor was overwritten knowingly.
+ * True if `later` replaces the write, and says all that it says about other writes. A client that has moved may
+ * overwrite its write at a replica that lacks it. That write is then the only evidence that its predecessor was
+ * overwritten knowingly.
  */
 function standsInFor<Op>(later: Write<Op>, write: Write<Op>, history: History<Op>, log: Holdings): boolean {
   return (
@@ -113,7 +117,9 @@ function predecessorsNotInherited<Op>(later: Write<Op>, write: Write<Op>): reado
   return predecessorsOf(write).filter((stamp) => !hasRecordedPredecessor(later, stamp));
 }
 
-/** True if the log has pruned the write with this stamp. Whoever receives its claims then also receives the replacement. */
+/**
+ * True if the log has pruned the write with this stamp. Whoever receives its claims then also receives the replacement.
+ */
 export function isPruned<Op>(stamp: AcceptStamp, history: History<Op>, log: Holdings): boolean {
   if (writeAt(history, stamp, log.order) !== undefined) return false;
   return log.seen.includes(stamp) && !log.baseVector.includes(stamp);
@@ -147,13 +153,21 @@ export function isEvidence<Op, Value>(log: PrunedLog<Op, Value>, write: Write<Op
   return write.part !== true || replacedBatch(log, write, isOwn).length > 0;
 }
 
-/** The claimed writes of one client that may replace its earlier ones, as a scan from the end of a history has found them. */
+/**
+ * The claimed writes of one client that may replace its earlier ones, as a scan from the end of a history has found
+ * them.
+ */
 interface OwnSuccessors<Op> {
   /** Of the writes that were just added, the one with the highest client time. */
   readonly added: Write<Op>;
-  /** The nearest later write that stays. If `added` keeps it because of a conflict, it still replaces those before it. */
+  /**
+   * The nearest later write that stays. If `added` keeps it because of a conflict, it still replaces those before it.
+   */
   nearest: Write<Op>;
-  /** The highest reach of the client's writes that were not just added. Writes below it were candidates for pruning then. */
+  /**
+   * The highest reach of the client's writes that were not just added. Writes below it were candidates for pruning
+   * then.
+   */
   reachedBefore: number;
 }
 
@@ -164,8 +178,8 @@ interface Covered<Op> {
 }
 
 /**
- * Finds the writes, from the accept time `since` on, that are replaced by new writes at or after `from`. `positions` are
- * their positions, descending. `unclaimed` is the accept time of the first new write that `seen` does not cover. A
+ * Finds the writes, from the accept time `since` on, that are replaced by new writes at or after `from`. `positions`
+ * are their positions, descending. `unclaimed` is the accept time of the first new write that `seen` does not cover. A
  * batch part that was replaced earlier is not returned again.
  */
 export function replacedSince<Op, Value>(
@@ -200,8 +214,8 @@ export function replacedSince<Op, Value>(
     const own = byClient.get(write.client);
     const successors = own === undefined || machine.isTotal(write.operation) ? NOTHING : [own.added, own.nearest];
     const by = successors.find((later) => covers(later, write, order));
-    // A part of a batch stays until all parts are replaced. It was tried when an earlier write replaced it, and trying it
-    // again with each later write on the key would only cost time.
+    // A part of a batch stays until all parts are replaced. It was tried when an earlier write replaced it, and trying
+    // it again with each later write on the key would only cost time.
     if (by !== undefined && (write.part !== true || write.clientTime >= (own?.reachedBefore ?? 0)))
       covered.push({ at, by });
     if (!isClaimed()) continue;
@@ -216,8 +230,8 @@ export function replacedSince<Op, Value>(
 }
 
 /**
- * Returns the positions of the candidates that are not the only evidence of a knowing overwrite, as in `standsInFor`. Such evidence
- * is not needed once the overwritten write is pruned, so pass the earliest candidates first.
+ * Returns the positions of the candidates that are not the only evidence of a knowing overwrite, as in `standsInFor`.
+ * Such evidence is not needed once the overwritten write is pruned, so pass the earliest candidates first.
  */
 function withoutEvidence<Op>(candidates: readonly Covered<Op>[], history: History<Op>, log: Holdings): number[] {
   const { seen, order } = log;
@@ -238,10 +252,10 @@ function withoutEvidence<Op>(candidates: readonly Covered<Op>[], history: Histor
 }
 
 /*
- * Dropping values. An overwritten write w keeps only its client and client time, for retries to yield to, if a claimed blind write v meets three
- * conditions:
- * - v promises, in its bound, that it and every later operation of its client follow w wherever they are accepted. A replica
- *   receives v before it claims w, so w can never become visible again.
+ * Dropping values. An overwritten write w keeps only its client and client time, for retries to yield to, if a claimed
+ * blind write v meets three conditions:
+ * - v promises, in its bound, that it and every later operation of its client follow w wherever they are accepted. A
+ *   replica receives v before it claims w, so w can never become visible again.
  * - w is a predecessor of v. Otherwise w is a conflict, and must stay restorable.
  * - w is later than the writes that v keeps, which include the input of an operation.
  */

@@ -29,7 +29,10 @@ import { stampsOf, summaryOf } from './summary.js';
 
 /* Records in a new put, delete or patch what its writer knew of the key. `causality.ts` defines the records. */
 
-/** Further back than this, a session's patch takes its predecessors from the replica's vector, and a put or delete replaces nothing. */
+/**
+ * Further back than this, a session's patch takes its predecessors from the replica's vector, and a put or delete
+ * replaces nothing.
+ */
 const LOOKBACK = 1_024;
 /** How many writes before a client's previous one are searched for a write that lost to it. */
 const LOSER_LOOKBACK = 64;
@@ -121,7 +124,8 @@ function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Known<Op>, l
   for (; position >= 0; position--) {
     const write = history.at(position) as Write<Op>;
     if (history.length - position > lookback) {
-      // Recording this write in `over` would also cover the earlier ones that have not arrived, and hide their conflicts.
+      // Recording this write in `over` would also cover the earlier ones that have not arrived, and hide their
+      // conflicts.
       const from = (history.at(0) as Write<Op>).acceptTime;
       last ??= new VersionVector();
       for (const [origin, time] of seen.entries())
@@ -130,7 +134,8 @@ function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Known<Op>, l
       break;
     }
     if (!known.includes(write) || isVoid(write)) continue;
-    // A write that arrived without its value was never shown, but a device may have seen a value that was dropped since.
+    // A write that arrived without its value was never shown, but a device may have seen a value that was dropped
+    // since.
     if (write.valueDropped === true && !seen.includes(write)) continue;
     const isBlind = machine.isBlind(write.operation);
     if (!isBlind) {
@@ -155,7 +160,10 @@ function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Known<Op>, l
   return { over, operations, position };
 }
 
-/** Decides whether a put or delete replaces its client's previous one. If so, it takes over the predecessors of that write. */
+/**
+ * Decides whether a put or delete replaces its client's previous one. If so, it takes over the predecessors of that
+ * write.
+ */
 function recordsOf<Op, Value>(
   log: Log<Op, Value>,
   known: Known<Op>,
@@ -195,9 +203,9 @@ function recordsOf<Op, Value>(
 }
 
 /**
- * The overwritten puts in `(keptUpTo, after]` that still have their large values, as further predecessors of the new write. If two
- * sessions write at once, the second records the first, but cannot promise to follow it. Only a write that does both lets
- * the replicas drop that value (pruning.ts).
+ * The overwritten puts in `(keptUpTo, after]` that still have their large values, as further predecessors of the new
+ * write. If two sessions write at once, the second records the first, but cannot promise to follow it. Only a write
+ * that does both lets the replicas drop that value (pruning.ts).
  */
 function releasedBy<Op, Value>(
   { rules, seen }: Log<Op, Value>,
@@ -218,15 +226,16 @@ function releasedBy<Op, Value>(
     if (isCandidate && isKnowinglyOverwritten(known, at, rules, at + 1 + NEARBY)) released.push(stampOf(write));
     else misses -= 1;
   }
-  // A put may have lost a field to a patch after it, and recording it as a predecessor again would retract that conflict.
+  // A put may have lost a field to a patch after it, and recording it as a predecessor again would retract that
+  // conflict.
   const isBlind = ({ operation }: Write<Op>): boolean => rules.machine.isBlind(operation);
   return released.length === 0 || history.slice(end).every(isBlind) ? released : [];
 }
 
 /**
  * Finds the client's last put or delete, if the new write may replace it, and the accept time up to which the new write
- * must keep writes. It keeps both writes of a conflict, or the conflict would vanish when its loser saves the key again.
- * It also keeps the input of an operation, which decides whether that operation is a conflict.
+ * must keep writes. It keeps both writes of a conflict, or the conflict would vanish when its loser saves the key
+ * again. It also keeps the input of an operation, which decides whether that operation is a conflict.
  */
 function previousOf<Op, Value>(
   known: Known<Op>,
@@ -251,13 +260,14 @@ function previousOf<Op, Value>(
       if (hasLost || write.acceptTime <= known.keptUpTo || hasWon(known, at, rules)) return keeping(write);
       return { previous: write, keepsOwnWritesUpTo: ownWritesKeptUpTo(write, rules.order) };
     }
-    // This is a retry of the client that took no effect. The predecessors of a replaced write always count, because a replica that
-    // has pruned it cannot know that it was a retry. They would hide the conflicts of writes that it never overwrote.
+    // This is a retry of the client that took no effect. The predecessors of a replaced write always count, because a
+    // replica that has pruned it cannot know that it was a retry. They would hide the conflicts of writes that it never
+    // overwrote.
     if (!isDeviceClient(client) && !isReplaced(history, at, rules)) return keeping(write);
   }
   if (base === null) return NO_PREVIOUS;
-  // Other replicas may still have the writes before the base in their logs. One of them may be the client's, and the input of
-  // an operation: without a put that had expired, its increment would seem to have lost to the base.
+  // Other replicas may still have the writes before the base in their logs. One of them may be the client's, and the
+  // input of an operation: without a put that had expired, its increment would seem to have lost to the base.
   const isOwn = base.client === client && base.summary === undefined;
   return isOwn ? { previous: null, keepsOwnWritesUpTo: ownWritesKeptUpTo(base, rules.order) } : keeping(base);
 }
@@ -352,8 +362,9 @@ function predecessorsOfUnclaimed<Op, Value>(
 }
 
 /**
- * For each unclaimed operation among the write's predecessors, the last claimed one of its origin that it implies. An inherited
- * predecessor implies the earlier operations only where it is claimed itself, so until then they would be listed as overwritten.
+ * For each unclaimed operation among the write's predecessors, the last claimed one of its origin that it implies. An
+ * inherited predecessor implies the earlier operations only where it is claimed itself, so until then they would be
+ * listed as overwritten.
  */
 function claimedOperationsOf<Op, Value>(
   write: Write<Op>,

@@ -33,7 +33,10 @@ export const NO_WRITES: Summary = {
   opaqueUpTo: 0,
 };
 
-/** A put or delete is its own anchor. A total without a summary is opaque: it includes the writes that `compacted` covers. */
+/**
+ * A put or delete is its own anchor. A total without a summary is opaque: it includes the writes that `compacted`
+ * covers.
+ */
 export function summaryOf<Op, Value>(base: Write<Op>, rules: Rules<Op, Value>, compacted?: VersionVector): Summary {
   const { machine } = rules;
   const { summary, operation, origin, acceptTime } = base;
@@ -212,8 +215,8 @@ export function join<Op, Value>(a: Write<Op>, b: Write<Op>, rules: Rules<Op, Val
       (it) => isLive(it) && shareOf({ shares: further }, it.origin) === undefined,
     );
     const repeats = [...x.summary.repeats, ...y.summary.repeats].filter(isLive).slice(-REPEATS_MAX);
-    // A late put may follow the whole trail, and still precede the last write of the floor. That trail lacks the put, and a
-    // replay of it would undo this merge.
+    // A late put may follow the whole trail, and still precede the last write of the floor. That trail lacks the put,
+    // and a replay of it would undo this merge.
     const { trail: _, ...folded } = start.summary;
     const summary = { ...folded, anchor, shares: [...own, ...further], repeats, ...fields };
     return totalOf(last.base, rules.machine.total(value, start.expires), summary, a.part ?? b.part);

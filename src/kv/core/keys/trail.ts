@@ -102,8 +102,8 @@ export function droppedAt(base: Write<unknown> | null): number | null {
 }
 
 /**
- * True if the write is a retry of one in the trail, and follows that by too much for `needsReplay` to notice, because the
- * accept time jumped between them.
+ * True if the write is a retry of one in the trail, and follows that by too much for `needsReplay` to notice, because
+ * the accept time jumped between them.
  */
 export function isFarRetry<Op, Value>(base: Write<Op>, write: Write<Op>, rules: KeyRules<Op, Value>): boolean {
   if (rules.mayJump !== true || base.summary?.trail === undefined || needsReplay(base, write, rules)) return false;

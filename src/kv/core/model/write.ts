@@ -28,15 +28,20 @@ export interface Write<Op> extends AcceptStamp {
   readonly resubmitted?: true;
   /** Set in each part of a batch. The parts share stamp, client and client time, and replicate together. */
   readonly part?: true;
-  /** For a session's write: it and its client's later ones follow this accept time wherever they are accepted. Absent: 0. */
+  /**
+   * For a session's write: it and its client's later ones follow this accept time wherever they are accepted. Absent:
+   * 0.
+   */
   readonly after?: number;
   /** For a device's write: the accept time at which the device made it (overruling.ts). */
   readonly madeAt?: number;
-  /** For a device's put or delete, instead of `madeAt`: it has lost to a write that was made later, and takes no effect. */
+  /**
+   * For a device's put or delete, instead of `madeAt`: it has lost to a write that was made later, and takes no effect.
+   */
   readonly overruled?: true;
   /**
-   * For a blind write or patch: the last blind write that it overwrote, if any. If it replaces that write, it inherits that
-   * write's `over` instead (causality.ts).
+   * For a blind write or patch: the last blind write that it overwrote, if any. If it replaces that write, it inherits
+   * that write's `over` instead (causality.ts).
    */
   readonly over?: AcceptStamp;
   /** Also overwritten: each origin's last change after `over`, and what the writes that it replaces overwrote. */
@@ -44,8 +49,8 @@ export interface Write<Op> extends AcceptStamp {
   /** For a blind write: it does not replace its client's writes up to this accept time. Absent: 0. */
   readonly keepsOwnWritesUpTo?: number;
   /**
-   * Set once the value was dropped, because it was knowingly overwritten or has expired. Its client and client time stay for
-   * retries to yield to, and the expiry for late operations.
+   * Set once the value was dropped, because it was knowingly overwritten or has expired. Its client and client time
+   * stay for retries to yield to, and the expiry for late operations.
    */
   readonly valueDropped?: true;
   /** Set in a base that summarizes more than one put or delete. */

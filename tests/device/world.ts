@@ -221,16 +221,16 @@ class Server {
   async pull(from, { writesMax = 1_000, batches = Number.POSITIVE_INFINITY } = {}) {
     for (let left = batches; left > 0; left--) {
       const request = await new Promise((resolve) =>
-        this.driver.nextPull(from.id, { bytesMax: 1e6, mayReport: false }, resolve),
+        this.driver.linkSteps.nextPull(from.id, { bytesMax: 1e6, mayReport: false }, resolve),
       );
       Object.assign(request.value, { report: true, writesMax });
       const batch = from.core.serve(request.value, from.clock.now());
-      if (batch.code === 'ERR_RETIRED') return this.driver.renew(from.id, request.value);
+      if (batch.code === 'ERR_RETIRED') return this.driver.linkSteps.renew(from.id, request.value);
       if (batch.kind === 'refused') return;
       const { value } = await new Promise((resolve) =>
-        this.driver.integrate(from.id, request.value, batch, resolve, this.clock.now()),
+        this.driver.linkSteps.integrate(from.id, request.value, batch, resolve, this.clock.now()),
       );
-      if (value.kind === 'renew') return this.driver.renew(from.id, request.value);
+      if (value.kind === 'renew') return this.driver.linkSteps.renew(from.id, request.value);
       if (value.kind === 'refused') throw new Error(value.message);
       if (!value.more) return;
     }

@@ -72,3 +72,11 @@ export const OVERTAKEN_MAX = 2;
 /** The rate limit for new incarnations, so that a faulty peer cannot grow all vectors without bound. */
 export const RENEWALS_MAX = 16;
 export const RENEWALS_WITHIN_MS = 3_600_000;
+
+/** The hop limit of a request for stability reports. */
+export const REPORT_HOPS = 4;
+
+/** True if events such as new writes start a sync, and not only timers and requests. */
+export function isEager({ antiEntropyMs, updateNotices }: DriverSettings): boolean {
+  return antiEntropyMs !== null && updateNotices;
+}

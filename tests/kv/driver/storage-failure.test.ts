@@ -9,7 +9,8 @@ import type { WatchFrom, WatchReply } from '../../../src/kv/core/messages/watch.
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import type { FlushedStorage } from '../../../src/kv/core/ports/storage.js';
 import { Replica } from '../../../src/kv/core/replica/replica.js';
-import { Driver, type DriverConfig } from '../../../src/kv/driver/driver.js';
+import type { DriverConfig } from '../../../src/kv/driver/assembly.js';
+import { Driver } from '../../../src/kv/driver/driver.js';
 import { DEFAULT_SETTINGS } from '../../../src/kv/driver/settings.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { DurableStorage } from '../../../src/kv/storage/durable.js';

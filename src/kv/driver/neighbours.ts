@@ -1,0 +1,103 @@
+import { type Address, isSameAddress } from '../../base/address.js';
+import { BaristaError } from '../../base/errors.js';
+import { type Origin, originOf, type ReplicaId } from '../../base/ids.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
+import type { LinkRequest } from '../core/messages/admin.js';
+import type { KvOperation } from '../machine/kv.js';
+import type { Link } from './link/link.js';
+import { isRetiredPeer } from './observation.js';
+import type { StepContext } from './step-context.js';
+
+interface NeighboursParts extends StepContext {
+  /** No other part changes this map. */
+  readonly links: Map<ReplicaId, Link<KvOperation>>;
+  /** See `Driver.peers`. */
+  readonly peers: Set<string>;
+  readonly openLink: (peer: ReplicaId, address: Address) => Link<KvOperation>;
+  /** Called before a link to the peer opens, when any former one has closed. */
+  readonly onLinking: (peer: ReplicaId) => void;
+  readonly onUnlinked: (peer: ReplicaId) => void;
+}
+
+/** Opens and closes the links to the replica's neighbours. */
+export class Neighbours {
+  readonly #parts: NeighboursParts;
+  #members: readonly Origin[] = [];
+
+  constructor(parts: NeighboursParts) {
+    this.#parts = parts;
+  }
+
+  /** Links a peer, or moves its link to another address. Answers once the new member is durable. */
+  link({ peer, address, incarnation }: LinkRequest, done: Done<void>): void {
+    const { current, links, peers, settings, outage, gate } = this.#parts;
+    if (peer === current.replica.id) {
+      const advice = 'Name another replica.';
+      return done(fail(new BaristaError('ERR_IDENTITY', `replica ${peer} cannot be its own peer`, { advice })));
+    }
+    const old = links.get(peer);
+    if (old === undefined && links.size >= settings.linksMax) {
+      const details = { advice: 'Remove a link first: barista unlink.', reason: 'limit-reached' } as const;
+      return done(
+        fail(new BaristaError('ERR_OVERLOADED', `a replica has at most ${settings.linksMax} links`, details)),
+      );
+    }
+    // The storage cannot record a member until it has rolled back.
+    if (incarnation !== null && outage.ofReads !== null) return done(fail(outage.ofReads));
+    // A failing disk cannot record the member, and needs the link all the more. A later sync records it.
+    if (incarnation !== null && !outage.isRecent) current.replica.meet(originOf(peer, incarnation));
+    gate.changed('claims');
+    if (old === undefined || !isSameAddress(old.address, address)) {
+      links.delete(peer);
+      old?.close();
+      this.#parts.onLinking(peer);
+      peers.add(peer);
+      links.set(peer, this.#parts.openLink(peer, address));
+    } else old.schedule.retry();
+    gate.answer(done, succeed(undefined));
+  }
+
+  unlink(peer: ReplicaId): void {
+    const { links, peers, onUnlinked } = this.#parts;
+    const link = links.get(peer);
+    links.delete(peer);
+    peers.delete(peer);
+    onUnlinked(peer);
+    link?.close();
+  }
+
+  close(): void {
+    const links = [...this.#parts.links.values()];
+    this.#parts.links.clear();
+    for (const link of links) link.close();
+  }
+
+  /** Makes idle links pull again. */
+  wake(): void {
+    for (const link of this.#parts.links.values()) link.schedule.wake();
+  }
+
+  /** Wakes idle links if the membership has changed. */
+  noteMembers(): void {
+    const { current } = this.#parts;
+    if (this.#members !== current.replica.status.members) this.wake();
+    this.#members = current.replica.status.members;
+  }
+
+  /** See `LinkSteps.isRevoked`. */
+  isRevoked(peer: ReplicaId): boolean {
+    return this.#parts.current.replica.restrictions.revoked(peer) !== null;
+  }
+
+  /** See `LinkSteps.isRetired`. */
+  isRetired(peer: ReplicaId): boolean {
+    return isRetiredPeer(this.#parts.current.replica, peer);
+  }
+
+  /** The link to `peer`, or the error that there is none. */
+  linkTo(peer: ReplicaId): Link<KvOperation> | BaristaError {
+    const { links, current } = this.#parts;
+    const link = links.get(peer);
+    return link ?? new BaristaError('ERR_NOT_LINKED', `replica ${current.replica.id} has no link to replica ${peer}`);
+  }
+}

@@ -1,0 +1,107 @@
+import { BaristaError } from '../../base/errors.js';
+import { type Origin, replicaIdOf } from '../../base/ids.js';
+import { type Done, fail, isRefused, succeed } from '../../base/outcome.js';
+import { reversePull } from '../core/anti-entropy/reverse-pull.js';
+import type { PullBatch, PullRequest } from '../core/messages/messages.js';
+import { VersionVector } from '../core/model/version-vector.js';
+import type { ImportConnection } from '../core/ports/connections.js';
+import type { KvOperation } from '../machine/kv.js';
+import type { Admission } from './admission.js';
+import type { Answers } from './answers.js';
+import type { EagerSync } from './eager-sync.js';
+import type { Incarnations } from './incarnations.js';
+import { type Arrival, Pace } from './loop/pace.js';
+import type { StepContext } from './step-context.js';
+
+type Batch = PullBatch<KvOperation>;
+
+interface PullHandlerParts extends StepContext {
+  readonly admission: Admission;
+  readonly answers: Pick<Answers, 'changed'>;
+  readonly eager: Pick<EagerSync, 'noteRelayed' | 'noteVector' | 'forwardReportRequest'>;
+  readonly incarnations: Pick<Incarnations, 'leaveIfCopied'>;
+}
+
+/** The responder's side of anti-entropy: it sends batches of writes to peers, once everything in them is durable. */
+export class PullHandler {
+  readonly #parts: PullHandlerParts;
+
+  constructor(parts: PullHandlerParts) {
+    this.#parts = parts;
+  }
+
+  /** Answers a neighbour's pull request, and learns from it what the neighbour holds. */
+  answer(request: PullRequest, done: Done<Batch>): void {
+    const { outage, admission, links, answers, eager } = this.#parts;
+    if (outage.ofReads !== null) return done(fail(outage.ofReads));
+    const link = admission.admit(request, 'a pull');
+    if (link instanceof BaristaError) {
+      // The request may be the only sign that this replica's disk went back. The core judges that when it serves.
+      const isWitness = link.code === 'ERR_FORGED_STAMPS' && links.has(replicaIdOf(request.from));
+      return isWitness ? this.serve(request, done) : done(fail(link));
+    }
+    link.asked();
+    if (request.ahead === true) {
+      const next = link.served.following(request);
+      if (next !== null)
+        return this.serve(next.request, done, (batch) => link.served.numbered(batch, next.request, next.number));
+      return done(fail(new BaristaError('ERR_BEHIND', 'there is no batch to pipeline after the last reply')));
+    }
+    this.serve(request, done, (batch) => link.served.numbered(batch, request, null));
+    link.holds(request.from, request.seen);
+    answers.changed();
+    // A pull request says what the peer holds, as an update notice does.
+    eager.noteVector(link, request.from, request.seen);
+    if (request.reportHops !== undefined) eager.forwardReportRequest(request.reportHops - 1);
+  }
+
+  /** Answers with the next batch, whether or not the requester is linked. `finish` sees the batch before the flush. */
+  serve(request: PullRequest, done: Done<Batch>, finish = (batch: Batch): Batch => batch): void {
+    const { current, outage, gate, clock, eager, incarnations } = this.#parts;
+    if (outage.ofReads !== null) return done(fail(outage.ofReads));
+    const { lastOwn } = current.replica.status;
+    // A failing disk may have the only copy of some writes, so they must be able to leave it without a flush.
+    const reply = current.replica.serve(request, clock.now(), outage.isRecent);
+    eager.noteRelayed(lastOwn);
+    if (isRefused(reply)) incarnations.leaveIfCopied(replicaIdOf(request.from));
+    gate.changed('claims');
+    if (isRefused(reply)) return gate.answer(done, fail(BaristaError.of(reply.code, reply.message)), 'anything');
+    gate.answer(done, succeed(finish(reply)), 'anything', this.bytesOf(reply));
+  }
+
+  /** Pushes writes to a peer that cannot pull. This is a reverse pull, so it also reveals what the peer holds. */
+  push(connection: ImportConnection<KvOperation>, done: Done<void>): void {
+    const { current, outage, links, answers, clock, settings } = this.#parts;
+    if (outage.ofReads !== null) return done(fail(outage.ofReads));
+    const { terms, origin } = current.replica;
+    const offer = { terms, from: origin, since: new VersionVector(), seen: current.replica.seen(), live: true };
+    let from: Origin | null = null;
+    // A peer of an earlier version requests more than may arrive in time, so the pace limits its requests.
+    const pace = new Pace(settings.batchBytesMax);
+    let given: Omit<Arrival, 'at'> | null = null;
+    pace.begin();
+    const answer = (request: PullRequest, _timeoutMs: number, reply: Done<Batch>): void => {
+      from = request.from;
+      links.get(replicaIdOf(from))?.holds(from, request.seen);
+      const now = clock.now();
+      if (given !== null) pace.arrived({ ...given, at: now });
+      const paced = { ...request, bytesMax: Math.min(request.bytesMax, pace.bytes) };
+      const note = (batch: Batch): Batch => {
+        given = { askedAt: now, bytes: this.bytesOf(batch), origins: batch.seen.size, isFollowed: false };
+        return batch;
+      };
+      outage.despite((served) => this.serve(paced, served, note), reply);
+    };
+    reversePull(connection, offer, { pull: answer }, settings.importPartTimeoutMs, (outcome) => {
+      if (outcome.ok && from !== null) links.get(replicaIdOf(from))?.holds(from, offer.seen);
+      answers.changed();
+      done(outcome);
+    });
+  }
+
+  /** See `LinkSteps.bytesOf`. */
+  bytesOf({ writes, store }: Batch): number {
+    const { replica } = this.#parts.current;
+    return (store?.entries ?? writes).reduce((sum, write) => sum + replica.bytesOf(write), 0);
+  }
+}

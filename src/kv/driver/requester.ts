@@ -1,0 +1,162 @@
+import { BaristaError } from '../../base/errors.js';
+import type { ReplicaId } from '../../base/ids.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
+import type { PullStep } from '../core/anti-entropy/integration.js';
+import type { PullBatch, PullRequest } from '../core/messages/messages.js';
+import type { KvOperation } from '../machine/kv.js';
+import type { Answers } from './answers.js';
+import { BatchPipeline } from './batch-pipeline.js';
+import type { Compactor } from './compactor.js';
+import type { EagerSync } from './eager-sync.js';
+import type { Incarnations } from './incarnations.js';
+import type { Link } from './link/link.js';
+import type { PullOptions } from './link/ports.js';
+import type { Neighbours } from './neighbours.js';
+import { isEager, REPORT_HOPS } from './settings.js';
+import type { StepContext } from './step-context.js';
+import type { SurveyHandler } from './survey-handler.js';
+import type { Upkeep } from './upkeep.js';
+
+type Batch = PullBatch<KvOperation>;
+
+interface RequesterParts extends StepContext {
+  readonly answers: Pick<Answers, 'changed'>;
+  readonly compactor: Pick<Compactor, 'ask' | 'take' | 'takeComparison'>;
+  readonly eager: Pick<EagerSync, 'notify' | 'noteRelayed' | 'lost'>;
+  readonly incarnations: Pick<Incarnations, 'leaveIfCopied'>;
+  readonly neighbours: Pick<Neighbours, 'noteMembers'>;
+  readonly surveys: Pick<SurveyHandler, 'changed'>;
+  readonly upkeep: Pick<Upkeep, 'prune'>;
+  /** See `DriverConfig.onInspected`. */
+  readonly onInspected?: (peer: ReplicaId) => void;
+}
+
+/**
+ * The requester's side of anti-entropy: it builds pull requests, and applies the batches that answer them. The links
+ * decide when to pull, and `LinkSteps` has the contracts of these steps.
+ */
+export class Requester {
+  readonly #parts: RequesterParts;
+  readonly #pipelines = new Map<ReplicaId, BatchPipeline>();
+
+  constructor(parts: RequesterParts) {
+    this.#parts = parts;
+  }
+
+  nextPull(peer: ReplicaId, { bytesMax, mayReport, isBundle }: PullOptions, done: Done<PullRequest>): void {
+    const { current, outage, gate, compactor, settings } = this.#parts;
+    if (outage.ofWrites !== null) return done(fail(outage.ofWrites));
+    const revoked = current.replica.restrictions.revoked(peer);
+    if (revoked !== null) return done(fail(BaristaError.of(revoked.code, revoked.message)));
+    const reportHops = mayReport ? compactor.take(peer) : null;
+    const limits = {
+      writesMax: settings.batchWritesMax,
+      bytesMax,
+      report: reportHops !== null,
+      reportHops: reportHops || undefined,
+      compare: mayReport && compactor.takeComparison(peer),
+      isBundle,
+    };
+    const request = current.replica.nextPull(peer, limits);
+    current.addRequest(request);
+    gate.answer(done, succeed(request), 'claims');
+  }
+
+  pipelined(ahead: PullRequest, request: PullRequest): void {
+    const { current } = this.#parts;
+    if (current.hasRequest(request)) current.addRequest(ahead);
+  }
+
+  integrate(peer: ReplicaId, request: PullRequest, batch: Batch, done: Done<PullStep>, askedAt: number | null): void {
+    const { current, outage, links, answers, upkeep, settings, log } = this.#parts;
+    if (batch.hasInspections === true) this.#parts.onInspected?.(peer);
+    if (outage.ofWrites !== null) return done(fail(outage.ofWrites));
+    if (!current.hasRequest(request)) {
+      return done(
+        fail(new BaristaError('ERR_STORAGE', 'the replica rolled back to its durable state during the pull')),
+      );
+    }
+    const wasBehind = current.replica.status.isBehind;
+    const outcome = this.#step(peer, request, batch, askedAt);
+    this.#persist(peer, batch, outcome, done);
+    const link = links.get(peer);
+    // A bundle shows what its exporter held then, not what it holds now.
+    if (outcome.kind !== 'refused' && link?.pulls.isBundle !== true) link?.holds(batch.from, batch.seen);
+    answers.changed();
+    if (outcome.kind !== 'integrated') return;
+    if (batch.writes.length > 0)
+      log.debug?.({ peer, writes: batch.writes.length }, `received writes from replica ${peer}`);
+    if (outcome.more) return;
+    upkeep.prune();
+    if (!isEager(settings)) return;
+    this.#noteSynced(link, request, batch);
+    if (outcome.fresh || wasBehind) this.#parts.eager.notify();
+    this.#pullAgainIfUnfinished(peer, link, request, batch);
+  }
+
+  interrupted(peer: ReplicaId): void {
+    this.#parts.current.replica.interrupted(peer);
+    this.#parts.eager.lost(peer);
+  }
+
+  /** Drops the state of the pulls from `peer`. */
+  forget(peer: ReplicaId): void {
+    this.#pipelines.delete(peer);
+  }
+
+  /** Passes a batch to the core, and acts on what it reveals about this replica. */
+  #step(peer: ReplicaId, request: PullRequest, batch: Batch, askedAt: number | null): PullStep {
+    const { current, compactor, eager, incarnations, clock, log } = this.#parts;
+    const { lastOwn } = current.replica.status;
+    const { repaired } = current.replica.status.comparisons;
+    const outcome = current.replica.integrate(peer, request, batch, clock.now(), askedAt);
+    eager.noteRelayed(lastOwn);
+    if (outcome.kind === 'renew') current.replica.incarnation.noteSuccessor(batch.seen);
+    // Only a report says that a distant member was upgraded, which lifts the drift limit.
+    if (outcome.kind === 'deferred' && current.replica.editions.undated.length > 0) compactor.ask([peer], REPORT_HOPS);
+    if (current.replica.status.comparisons.repaired > repaired) {
+      log.warn(
+        { peer, key: batch.comparison?.page?.entries[0]?.key ?? null },
+        `a value differed from that of replica ${peer}, and was repaired`,
+      );
+    }
+    incarnations.leaveIfCopied(peer);
+    return outcome;
+  }
+
+  /** Flushes a batch. Answers once the previous one is durable, so that the next can travel meanwhile. */
+  #persist(peer: ReplicaId, batch: Batch, outcome: PullStep, done: Done<PullStep>): void {
+    const { current, gate } = this.#parts;
+    const continues = outcome.kind === 'integrated' && outcome.more && batch.seen.has(current.replica.origin);
+    if (!continues || batch.store !== null) gate.changed('claims');
+    const pipeline = this.#pipelines.get(peer) ?? new BatchPipeline();
+    this.#pipelines.set(peer, pipeline);
+    pipeline.taken(
+      (flushed) => gate.answer(() => flushed(), succeed(undefined)),
+      () => done(succeed(outcome)),
+    );
+  }
+
+  /** Records the last batch of a pull: the replica may hold more, and know of other members. */
+  #noteSynced(link: Link<KvOperation> | undefined, request: PullRequest, batch: Batch): void {
+    this.#parts.surveys.changed();
+    this.#parts.neighbours.noteMembers();
+    // The peer has seen the request, and with it what this replica holds, unless a bundle answered it.
+    const known = batch.seen.clone();
+    if (link?.pulls.isAlternate !== true) known.merge(request.seen);
+    link?.heardFrom(batch.from, known);
+  }
+
+  /** Pulls again if the peer would then admit this replica, or if a comparison is still locating a difference. */
+  #pullAgainIfUnfinished(
+    peer: ReplicaId,
+    link: Link<KvOperation> | undefined,
+    request: PullRequest,
+    batch: Batch,
+  ): void {
+    const { replica } = this.#parts.current;
+    const isNew = replica.mayEnter(request, batch);
+    const isLocating = batch.comparison !== undefined && replica.status.isComparing(peer);
+    if (link?.pulls.isAlternate === false && (isNew || isLocating)) link.pulls.pull(() => undefined);
+  }
+}

@@ -52,6 +52,36 @@ test.each([
   600_000,
 );
 
+// The archive of 0.2.0 has no SQL process.
+test.each([
+  ['0.1.0', releaseWithGroups],
+  ['0.3.0', releaseWithSkips],
+  ['0.4.0', releaseWithFormat5],
+])(
+  'a database of %s keeps its rows, and accepts statements, while its members are upgraded one by one',
+  async (_, release) => {
+    const site = await new Site().begin({ program: release() });
+    const insert = (name, ids) => site.must(['sql', 'shop', `insert into orders values ('${name}')`], ids);
+    await site.must(['sql', 'shop', 'create table orders(name)'], IDS);
+    await insert('before', IDS);
+    for (const id of IDS) {
+      await site.stop([id]);
+      const others = IDS.filter((other) => other !== id);
+      await insert(`without-${id}`, others);
+      await site.start([id]);
+      await site.must(['group', 'lead', id], IDS);
+      await insert(`led-by-${id}`, [id]);
+    }
+    for (const id of IDS) {
+      await site.must(['group', 'lead', id], IDS);
+      expect(await site.must(['sql', 'shop', 'select group_concat(name) from orders'], [id])).toContain(
+        'before,without-a,led-by-a,without-b,led-by-b,without-c,led-by-c',
+      );
+    }
+  },
+  600_000,
+);
+
 test('keys expire only after the last member is upgraded, and keep their time to live in a backup', async () => {
   const program = releaseWithGroups();
   const site = await new Site().begin({ program });

@@ -8,7 +8,7 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 /**
  * Unpacks the command line of a release where it finds its dependencies. Returns its path.
  * The archive has that release's `main.cjs` and `main-code.cjs` of `dist/src/bin`, and for c795b88, 77bfd423 and
- * 613ecd47 `sql-process.js`.
+ * 613ecd47 `sql-process.js` with the chunks that it imports.
  */
 function unpacked(commit: string, archive = 'barista', file = 'dist/src/bin/main.cjs'): string {
   const folder = folderInPackage(commit);

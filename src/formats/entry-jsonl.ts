@@ -1,6 +1,7 @@
+import { compactJson } from '../base/json-scanner.js';
+import { memberValue } from '../kv/machine/json-text.js';
 import { badLine, type Entry, entryFrom } from './entry.js';
 import type { CsvForm } from './entry-csv.js';
-import { compactJson, fieldSource } from './json-source.js';
 
 const EXAMPLE = 'Expected a line such as {"key":"table-4","value":"two espressos"}.';
 const OF_SEVERAL_LINES =
@@ -70,7 +71,7 @@ class JsonLine {
       throw badLine(this.#number, `it has no ${name}`, `${EXAMPLE} To use another key field, pass --key.`);
     }
     if (typeof field === 'string') return field;
-    if (typeof field === 'number') return fieldSource(this.#source, name);
+    if (typeof field === 'number') return this.#sourceOf(name);
     const { $oid: objectId } = field as { readonly $oid?: unknown };
     if (typeof objectId === 'string') return objectId;
     throw badLine(this.#number, `${name} must be a string or a number`, 'Specify another field with --key.');
@@ -79,13 +80,18 @@ class JsonLine {
   /** The text of a string, or the JSON of any other value. */
   value(name: string): string | undefined {
     const field = this.#field(name);
-    return field === undefined || typeof field === 'string' ? field : fieldSource(this.#source, name);
+    return field === undefined || typeof field === 'string' ? field : this.#sourceOf(name);
   }
 
   text(name: string): string | undefined {
     const field = this.#field(name);
     if (field === undefined || typeof field === 'string') return field;
     throw badLine(this.#number, `${name} must be a string`, 'Put it in quotes.');
+  }
+
+  /** The compact text of a field that the object has. Its parsed value has rounded numbers and reordered names. */
+  #sourceOf(name: string): string {
+    return compactJson(memberValue(this.#source.trim(), name) as string);
   }
 
   #field(name: string): unknown {

@@ -1,9 +1,10 @@
 import { messageOf } from '../../base/errors.js';
+import { compactJson } from '../../base/json-scanner.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { ValueView } from '../calls.js';
 import { isCounter, kindOfText, type ValueKind } from '../value-kind.js';
 import { size } from './format.js';
-import { compact, indented } from './json-layout.js';
+import { indented } from './json-layout.js';
 
 /* The rules of the editor: how a value is opened, what is stored for an edit, and when the user is asked first. */
 
@@ -78,7 +79,7 @@ function storedText({ kind, text }: Draft, original: ValueView | null): string {
   const opened = draftOf(original);
   if (original !== null && kind === opened.kind && text === opened.text) return original.text;
   if (kind === 'counter') return text.trim();
-  if (hasJson(kind) && !hasOwnLayout(original)) return compact(text);
+  if (hasJson(kind) && !hasOwnLayout(original)) return compactJson(text);
   return hasCrlf(original) ? text.replaceAll('\n', '\r\n') : text;
 }
 

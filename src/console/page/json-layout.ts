@@ -1,9 +1,8 @@
-/* These change only white space. Parsing would round large numbers, and drop repeated fields. */
-
 /** JSON is not indented deeper than this, so that nesting cannot multiply its size. */
 const INDENT_MAX = 16;
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[[\]{},:]|\s+/gs;
 
+/** Changes only white space. Parsing would round large numbers, and drop repeated fields. */
 export function indented(json: string): string {
   let depth = 0;
   const line = (change: number): string => {
@@ -15,10 +14,6 @@ export function indented(json: string): string {
     if (token === '}' || token === ']') return line(-1) + token;
     return token === ',' ? token + line(0) : token === ':' ? ': ' : bare(token);
   });
-}
-
-export function compact(json: string): string {
-  return json.replace(JSON_TOKEN, bare);
 }
 
 function bare(token: string): string {

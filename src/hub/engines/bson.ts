@@ -1,5 +1,5 @@
 import type { Decimal128 } from 'mongodb';
-import { tokensOf } from './json.js';
+import { tokensOf } from '../../base/json-scanner.js';
 
 /** A double holds every decimal of this many digits. */
 const DOUBLE_DIGITS = 15;

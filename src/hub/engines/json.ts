@@ -1,17 +1,12 @@
+import { tokensOf } from '../../base/json-scanner.js';
 import { JSON_DEPTH_MAX } from '../limits.js';
 
 /** Rejects most other text before `JSON.parse`, whose exceptions are slow. */
 const LOOKS_LIKE_JSON = /^\s*(?:[[{"]|(?:-?\d[\d.eE+-]*|true|false|null)\s*$)/;
 /** Matches all JSON that the slower check might reject. */
 const SUSPECT = /\\u(?:0000|d[89a-f])|\de[+-]?\d{4}/i;
-const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[^\s"[\]{},:]+|[[\]{}]/g;
 const UNSTORABLE_CHARACTER = /[\0\p{Surrogate}]/u;
 const NUMBER_LENGTH_MAX = 1_000;
-
-/** Splits valid JSON into brackets, strings and other scalars. Commas and colons are omitted. */
-export function tokensOf(json: string): readonly string[] {
-  return json.match(TOKEN) ?? [];
-}
 
 /**
  * True if the text is JSON that every engine can store as such. One value that an engine rejects would block its site

@@ -1,3 +1,5 @@
+import { afterSpace, depthOf, endOfString, endOfValue } from '../../base/json-scanner.js';
+
 /*
  * Edits JSON as text. Parsing and re-serializing a document would round its numbers, reorder numeric keys, and lose its
  * formatting. Every string passed in is one JSON value without surrounding white space.
@@ -58,6 +60,11 @@ export function isArrayText(json: string | undefined): json is string {
 /** Maps each name in an object to its value. A name that occurs twice has its last value, as in every JSON parser. */
 export function valuesOf(object: string): ReadonlyMap<string, string> {
   return new Map(membersOf(object).members.map(({ name, value }) => [name, value]));
+}
+
+/** Like `valuesOf` for one name, without the cost of a map. */
+export function memberValue(object: string, name: string): string | undefined {
+  return membersOf(object).members.findLast((member) => member.name === name)?.value;
 }
 
 /** Adds a member to an object that has none of that name. */
@@ -140,73 +147,4 @@ function membersOf(object: string): ObjectText {
     if (isLast) return { members, tail: object.slice(valueEnd, next) };
     from = next + 1;
   }
-}
-
-const SPACE = 0x20;
-const QUOTE = 0x22;
-const COMMA = 0x2c;
-const BACKSLASH = 0x5c;
-
-/**
- * The first position at or after `from` that is not white space. In valid JSON, every character up to U+0020 outside of
- * strings is white space.
- */
-function afterSpace(text: string, from: number): number {
-  let at = from;
-  while (text.charCodeAt(at) <= SPACE) at++;
-  return at;
-}
-
-function endOfString(text: string, open: number): number {
-  let at = open + 1;
-  for (let unit = text.charCodeAt(at); unit !== QUOTE; unit = text.charCodeAt(at)) at += unit === BACKSLASH ? 2 : 1;
-  return at + 1;
-}
-
-function endOfValue(text: string, from: number): number {
-  let depth = 0;
-  let at = from;
-  do {
-    const unit = text.charCodeAt(at);
-    if (unit === QUOTE) at = endOfString(text, at);
-    else if (isOpening(unit)) {
-      depth++;
-      at++;
-    } else if (isClosing(unit)) {
-      depth--;
-      at++;
-    } else at = depth === 0 ? endOfWord(text, at) : at + 1;
-  } while (depth > 0);
-  return at;
-}
-
-/** The end of a number, or of true, false or null. */
-function endOfWord(text: string, from: number): number {
-  let at = from;
-  for (let unit = text.charCodeAt(at); unit > SPACE && unit !== COMMA && !isClosing(unit); unit = text.charCodeAt(at))
-    at++;
-  return at;
-}
-
-/** The deepest nesting of arrays and objects. */
-function depthOf(json: string): number {
-  let depth = 0;
-  let deepest = 0;
-  for (let at = 0; at < json.length; ) {
-    const unit = json.charCodeAt(at);
-    if (isOpening(unit)) deepest = Math.max(deepest, ++depth);
-    else if (isClosing(unit)) depth--;
-    at = unit === QUOTE ? endOfString(json, at) : at + 1;
-  }
-  return deepest;
-}
-
-/** True for [ and {. */
-function isOpening(unit: number): boolean {
-  return unit === 0x5b || unit === 0x7b;
-}
-
-/** True for ] and }. */
-function isClosing(unit: number): boolean {
-  return unit === 0x5d || unit === 0x7d;
 }

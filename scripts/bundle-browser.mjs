@@ -23,9 +23,10 @@ export async function bundleBrowser(root, outdir) {
   writeFileSync(path, withPureConstants(readFileSync(path, 'utf8')));
 }
 
-/** Marks constants such as `LIMIT = 8 * 1024` as pure. esbuild keeps unused arithmetic otherwise. */
+/** Marks constants such as `LIMIT = 8 * 1024` and `AT = PREFIX.length + 1` as pure. esbuild keeps unused arithmetic otherwise. */
 function withPureConstants(code) {
-  const arithmetic = /(?<=\b[A-Z][A-Z\d_]* = )(?:\w+(?: \*\*? \w+)+|Number\.MAX_SAFE_INTEGER)(?=[,;])/g;
+  const arithmetic =
+    /(?<=\b[A-Z][A-Z\d_]* = )(?:\w+(?: \*\*? \w+)+|[A-Z_]+\.length \+ \w+|Number\.MAX_SAFE_INTEGER)(?=[,;])/g;
   return code.replaceAll(arithmetic, '/* @__PURE__ */ (() => $&)()');
 }
 

@@ -1,6 +1,6 @@
 import { hashText } from '../../base/hash.js';
 import type { Change, Entry } from '../protocol/messages.js';
-import { FORMAT, type Meta } from './meta.js';
+import { assertAdvances, FORMAT, type Meta } from './meta.js';
 import { type PageName, type Pages, sizeOf } from './pages.js';
 import type { ProblemChanges, ProblemList, ProblemPage, StoredProblem } from './problem-list.js';
 
@@ -61,6 +61,7 @@ interface Last {
 
 /** Builds the entry of an update. Throws `PagesMissing`. */
 export function plan(state: Planned, update: Update, { text, age }: Last, newId: () => string): Plan {
+  assertAdvances(state.meta, update.meta);
   const texts: (readonly [string, string])[] = [];
   const meta = { ...update.meta };
   // An incomplete download may have keys that the next state must not have.

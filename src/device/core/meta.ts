@@ -1,5 +1,6 @@
 import { DEVICE_DIGITS } from '../../base/device-id.js';
 import { countBefore } from '../../base/maps.js';
+import { assert } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
 import type { Cursor, Writer } from '../protocol/messages.js';
 import { isUnder } from '../protocol/values.js';
@@ -17,7 +18,7 @@ export interface Meta {
   readonly id: string;
   /** The latest writers that no record of the outbox names (writers.ts). */
   readonly writers: readonly Writer[];
-  /** Writes before this number are never sent, because their marks cannot be trusted (identity.ts). */
+  /** Writes before this number are never sent, because their marks cannot be trusted (identity.ts). It never falls. */
   readonly first: number;
   /** How often the device has stopped trusting a mark. */
   readonly renewals: number;
@@ -33,16 +34,22 @@ export interface Meta {
   readonly version: string;
   /** The pages that hold the changes of an incomplete download, in order. They apply to `version`. */
   readonly partial: readonly string[];
-  /** The number and tag of the last write that the stored state includes. */
+  /**
+   * The number and tag of the last write that the stored state includes. The number is a server's word: it falls after the
+   * restore of a server. A renewal may reset it to 0.
+   */
   readonly mark: number;
   readonly tag: number;
-  /** The highest mark of any state so far. */
+  /** The highest mark of any state so far. Only a renewal lowers it. */
   readonly confirmed: number;
   /** When the writes up to each number were found stable; at most one entry for each day. */
   readonly stable: readonly (readonly [number: number, at: number])[];
   /** The refused writes in the outbox. A server that lacks their numbers gets them without their operations. */
   readonly refusals: readonly NumberRange[];
-  /** The writes up to this number have left the outbox. */
+  /**
+   * The writes up to this number have left the outbox. It never falls, and advances only over settled writes. It exceeds
+   * `settledOf` if the mark has fallen since.
+   */
   readonly trimmed: number;
   /** The servers' time of day minus the device's clock, and that time at the last stored contact; 0 before the first. */
   readonly offset: number;
@@ -68,6 +75,18 @@ export function newMeta(random: Random, first = 1): Meta {
 /** The highest number that is not pending. */
 export function settledOf({ mark, first }: Meta): number {
   return Math.max(mark, first - 1);
+}
+
+/**
+ * Asserts the invariants of `first`, `confirmed` and `trimmed` for a change that this tab has decided. It checks only the
+ * step, since `meta` may come from another release or a damaged storage, and a mark from any server. For the same reason,
+ * it tests for violations: a value that is not a number fails every comparison.
+ */
+export function assertAdvances(meta: Meta, change: Partial<Meta>): void {
+  const next = { ...meta, ...change };
+  const losesConfirmed = next.confirmed < meta.confirmed && change.renewals === undefined;
+  assert(!(next.first < meta.first || next.trimmed < meta.trimmed || losesConfirmed), 'marks advance');
+  assert(!(next.trimmed > meta.trimmed && next.trimmed > settledOf(next)), 'pending writes stay');
 }
 
 /** True if the device has all keys with this prefix. */

@@ -1,3 +1,4 @@
+import { assert } from '../../base/outcome.js';
 import { NUMBER_MAX } from '../protocol/limits.js';
 import type { PushedWrite, WireOperation, Writer } from '../protocol/messages.js';
 import { isRefused, type Meta, settledOf } from './meta.js';
@@ -34,17 +35,21 @@ export interface UnstoredWrite extends Pick<OutboxRecord, 'tag' | 'at'> {
 
 /** The outbox in memory: the accepted writes that are kept, then the pending ones, then those that are being stored. */
 export class Outbox {
-  /** The highest number that was loaded. */
+  /** The highest number that was loaded or trimmed. It never falls, and no stored write in memory has a higher one. */
   highest = 0;
-  /** The total length of the pending writes. */
+  /** The total length of the stored writes after `#settled`, refused ones included. */
   pendingLength = 0;
+  /** The operations of the unstored writes, and of those after `#settled` that are not refused. */
   pendingOn = new PendingKeys();
-  /** The writers that begin with one of the writes. */
+  /** The writers that begin with one of the writes, in order. */
   writers: Writer[] = [];
   /** By their tags, in order. */
   readonly #unstored: Map<number, UnstoredWrite>;
+  /** The number of the last shown write. It is above `NUMBER_MAX`, so that unstored writes follow all stored ones. */
   #provisional: number;
+  /** In strictly ascending order of their numbers, which may have gaps. Only settled writes leave, from the front. */
   #writes: QueuedWrite[] = [];
+  /** The highest number that is not pending. It falls with the mark. */
   #settled = 0;
   #refusals: Meta['refusals'] = [];
 
@@ -106,6 +111,8 @@ export class Outbox {
   add(write: QueuedWrite, changed: Set<string>): void {
     const { number, tag, at, writer } = write;
     if (number <= this.highest) return;
+    const last = this.#writes.at(-1);
+    assert(!(last && number <= last.number), 'writes are in order');
     this.highest = number;
     this.#writes.push(write);
     if (writer !== undefined) this.writers.push([writer, number]);

@@ -313,7 +313,7 @@ export class Store {
     }
     if (entries.length > 0) this.outbox.settle(this.meta, changed);
     for (const write of writes) if (write.number > this.meta.trimmed) this.outbox.add(write, changed);
-    this.outbox.highest = Math.max(this.outbox.highest, this.meta.trimmed);
+    if (this.meta.trimmed > this.outbox.highest) this.outbox.highest = this.meta.trimmed;
     // A checkpoint that replaces no page lists all changes since the pages were written.
     const isListed = from === 'continued' && entries.every(([, , { garbage }]) => garbage === undefined);
     if (entries.length + writes.length > 0) this.#events.changed(isListed ? changed : null);

@@ -9,6 +9,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import type { Mark, MarkReport, Refusal } from '../protocol/messages.js';
 
 export interface StoredMark {
+  /** Each write that this replica accepts or refuses raises its number (`markAfter` in uploads.ts). */
   readonly mark: Mark;
   /** The refused writes that the device may not have heard of. */
   readonly refused: readonly Refusal[];

@@ -115,17 +115,17 @@ async function restrict(
 ): Promise<Invitation['records']> {
   const list = async (): Promise<readonly Listed[]> =>
     (await listRecords(replica, timeoutMs, null, tls)).filter(({ record }) => record.kind === 'replica');
-  const before = (await list()).find(({ record }) => record.name === id)?.record;
+  let listed = await list();
+  const before = listed.find(({ record }) => record.name === id)?.record;
   if (before !== undefined && isEmpty(before.grants)) {
     const advice = `Invite another ID. To lift the revocation, which also readmits its old certificates: barista limit ${shellWord(id)} --lift.`;
     throw new BaristaError('ERR_DENIED', `replica ${printable(id)} is revoked`, { advice });
   }
   if (prefixes !== null) {
     await limitReplica(replica, timeoutMs, { replica: id, prefixes, authority, note: null }, tls, null, printMessage);
+    listed = await list();
   } else if (before !== undefined) printMessage(`replica ${id} keeps its permissions: ${describeGrants(before)}`);
-  const values = (await list()).flatMap(({ record, values }) =>
-    record.name === id || isEmpty(record.grants) ? values : [],
-  );
+  const values = listed.flatMap(({ record, values }) => (record.name === id || isEmpty(record.grants) ? values : []));
   return new Map(
     values.flatMap((value) => {
       const record = readRecord(partsOfValue(value)?.text ?? '');

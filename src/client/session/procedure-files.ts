@@ -2,7 +2,8 @@ import { isUtf8 } from 'node:buffer';
 import { readFile, stat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { BaristaError, isError, messageOf } from '../../base/errors.js';
+import { BaristaError, messageOf } from '../../base/errors.js';
+import { systemCodeOf } from '../../base/file-error.js';
 import { type AnyProcedure, nameOfProcedure } from './procedures.js';
 
 const MODULE_BYTES_MAX = 16 * 1024 * 1024;
@@ -31,7 +32,7 @@ async function load(path: string, copy: number): Promise<readonly AnyProcedure[]
     const { href } = pathToFileURL(resolve(path));
     module = await import(copy === 0 ? href : `${href}?copy=${copy}`);
   } catch (thrown) {
-    const code = isError(thrown) && 'code' in thrown ? thrown.code : null;
+    const code = systemCodeOf(thrown);
     const hint =
       code === 'ERR_UNKNOWN_FILE_EXTENSION'
         ? `; Node.js ${process.version} cannot load TypeScript: specify the compiled file, or use 22.18 or later`

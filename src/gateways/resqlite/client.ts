@@ -1,7 +1,8 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { type Address, formatAddress, parseAddress } from '../../base/address.js';
-import { isError, messageOf } from '../../base/errors.js';
+import { messageOf } from '../../base/errors.js';
+import { systemCodeOf } from '../../base/file-error.js';
 import { DialedSocket } from '../../net/dialed-socket.js';
 import { SLOWEST_BYTES_PER_MS, STALL_MS_MAX } from '../../net/limits.js';
 import {
@@ -139,7 +140,7 @@ export class ResqliteClient {
       await once(session, 'remoteSettings', { signal: closed.signal });
     } catch (cause) {
       session.on('error', () => undefined).destroy();
-      const problem = isError(cause) && 'code' in cause ? PROTOCOL_PROBLEMS[`${cause.code}`] : undefined;
+      const problem = PROTOCOL_PROBLEMS[systemCodeOf(cause)];
       if (problem !== undefined) throw new GrpcError(STATUS.unavailable, `${formatAddress(this.#server)} ${problem}`);
       throw new UnreachableError(this.#server, messageOf(cause));
     } finally {

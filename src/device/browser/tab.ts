@@ -1,5 +1,5 @@
 import type { ContentNotice } from '../attachments/core/contents.js';
-import type { LinkCommand, LinkState } from '../core/device-core.js';
+import { CONNECTING, type LinkCommand, type LinkState } from '../core/device-core.js';
 import { FORMAT } from '../core/meta.js';
 import { LOGGED_OUT, loggedOut, type OpenDevice } from '../device.js';
 import { Election } from './election.js';
@@ -27,8 +27,6 @@ interface Message {
   /** The application has called `pause`, `resume` or `reconnect`. A paused tab also answers a hello with `pause`. */
   command?: LinkCommand;
 }
-
-const CONNECTING: LinkState = { link: 'connecting', server: null, error: null, caughtUp: false };
 
 /** Connects a device to its page, and to the devices of the same name and user in other tabs and workers. */
 export class Tab {

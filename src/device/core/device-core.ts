@@ -48,6 +48,9 @@ export interface LinkState {
   readonly download?: DownloadProgress | null;
 }
 
+/** The state before the first connection. */
+export const CONNECTING: LinkState = { link: 'connecting', server: null, error: null, caughtUp: false };
+
 /** What the application can tell the connection, in any tab. */
 export type LinkCommand = 'pause' | 'resume' | 'reconnect';
 
@@ -78,7 +81,7 @@ export class DeviceCore {
   #session: SyncSession | null = null;
   #isLeader = false;
   /** The state of the leader's connection, while another instance leads. */
-  #shared: LinkState = { link: 'connecting', server: null, error: null, caughtUp: false };
+  #shared = CONNECTING;
   #closed: BaristaError | null = null;
 
   constructor(options: CoreOptions) {

@@ -348,9 +348,10 @@ export class SimMachine {
     this.#aside?.groupDisk.heal();
   }
 
-  /** Cancels a loss of power that waits for a later call on the disk. */
+  /** Cancels a loss of power that waits for a later call on the store's or the group's disk. */
   keepPower(): void {
     this.#disk.keepPower();
+    this.#groupDisk.directory.crashAt(Number.POSITIVE_INFINITY);
   }
 
   /** Empties the data directory. Call it only while the process is down. */

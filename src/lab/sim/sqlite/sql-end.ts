@@ -47,8 +47,9 @@ export function settleDatabases(world: World): void {
   }
   const [any] = members;
   const check = any && ask(world, machines.get(any.replica) as SimMachine, { kind: 'check' });
-  if (check == null || check.rows.length > 0) {
-    recorder.failed(`the pages of databases differ: ${check?.rows.map((row) => row.join(' ')).join('; ')}`);
+  if (check == null) recorder.failed('the members never compared their databases');
+  else if (check.rows.length > 0) {
+    recorder.failed(`the pages of databases differ: ${check.rows.map((row) => row.join(' ')).join('; ')}`);
   }
 }
 

@@ -301,3 +301,12 @@ test.each(['first', 'last'])(
     expect(get(to, 'k')).toBe('later stamp');
   },
 );
+
+test('beyond the retry window the later stamp also wins if it arrives before the end of the history', () => {
+  const [a, b] = [replicaOf('a', { retryWindowMs: 5 }), replicaOf('b', { retryWindowMs: 5 })];
+  a.accept(put('x', 2, 'k', 'earlier stamp'), 0);
+  b.accept(put('x', 1, 'k', 'later stamp', 100), 0);
+  a.accept({ ...put('y', 1, 'k', '', 200), operation: { kind: 'append', bytes: new TextEncoder().encode('!') } }, 0);
+  pull(a, b);
+  expect(get(a, 'k')).toBe('later stamp!');
+});

@@ -1,3 +1,5 @@
+import { connect } from 'node:net';
+import { buffer } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { MessageType } from '../../../src/net/thrift.js';
 import { METHODS } from '../../../src/rpc/services.js';
@@ -86,6 +88,14 @@ describe.each(CATALOGUE)('%s', (_, inputs) => {
   });
 
   afterAll(expectUnchanged);
+});
+
+test('a call without a frame gets an exception without a frame, and its connection is closed', async () => {
+  const socket = connect(target.address);
+  socket.write(PROBE.subarray(4));
+  const { type, value } = readReply(await buffer(socket), METHODS.get);
+  expect([type, value]).toEqual([MessageType.exception, 'ERR_PROTOCOL']);
+  await expectUnchanged();
 });
 
 describe.each(WHOLE_CALLS)('a call of $method', ({ method, frame: whole, body }) => {

@@ -36,7 +36,6 @@ const FRAMES: readonly (readonly [name: string, bytes: () => Uint8Array, code: s
   ['a frame of anything', () => frame(random(1_000)), 'ERR_PROTOCOL'],
   ['a frame within a frame', () => frame(frame(message('KeyValue:get', bytesOf.stop))), 'ERR_PROTOCOL'],
   ['a length too short by one', () => frame(GET_HEAD, GET_HEAD.length - 1), 'ERR_PROTOCOL'],
-  ['a call without a frame', () => message('KeyValue:get', bytesOf.stop), 'ERR_PROTOCOL'],
   ['HTTP', () => Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'), 'ERR_FRAME_TOO_LARGE'],
   ['HTTP/2', () => Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), 'ERR_FRAME_TOO_LARGE'],
   ['SSH', () => Buffer.from('SSH-2.0-OpenSSH_9.2\r\n'), 'ERR_FRAME_TOO_LARGE'],

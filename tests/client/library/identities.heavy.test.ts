@@ -86,10 +86,12 @@ async function expectBothKept(hub: EmbeddedReplica, tills: readonly EmbeddedRepl
     await eventually('all sales are everywhere', async () => (await valueAt(replica, 'sales')) === `${sales}`);
   }
   for (const till of tills) {
-    const { notices, seen } = await till.status();
-    expect(notices).toEqual([expect.stringMatching(/^several machines were started as replica till: .*--id/)]);
+    // A till may warn of unsent writes until the hub's next request shows that they have arrived.
+    await expect
+      .poll(async () => (await till.status()).notices)
+      .toEqual([expect.stringMatching(/^several machines were started as replica till: .*--id/)]);
     // They stop taking turns.
-    expect(seen.size).toBeLessThan(12);
+    expect((await till.status()).seen.size).toBeLessThan(12);
   }
 }
 

@@ -141,11 +141,11 @@ function takeRemote<Op, Value>(
   // A client sent an increment to the peer and retried it here. The peer has compacted its copy, so the local one would
   // have nothing to yield to, and count again. The base names it, for third replicas that have it too.
   for (const write of [...storage.history(entry.key)]) {
-    const isPredecessor = isRepeat(entry, write);
+    const isRecordedRetry = isRepeat(entry, write);
     const isRetry = (floor !== null && isRetryOf(floor, write, rules)) || isFarRetry(entry, write, rules);
-    if (!isPredecessor && !isRetry) continue;
+    if (!isRecordedRetry && !isRetry) continue;
     log.drop(write);
-    if (!isPredecessor && !isBlind(write.operation)) base = withRepeat(base, write, rules);
+    if (!isRecordedRetry && !isBlind(write.operation)) base = withRepeat(base, write, rules);
   }
   if (entry.summary?.trail !== undefined) return { base, floor, writes };
   // The peer has compacted these operations. If its base does not include one, that had no effect there, and must not be

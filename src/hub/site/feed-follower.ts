@@ -13,7 +13,8 @@ import type { LocalStore } from './local-store.js';
  *
  * 1. The feeds have entries that the site has not applied.
  * 2. The update is complete, or no longer valid.
- * 3. The hub shows that another replica has applied them. This one must recover its writes, and not repeat them.
+ * 3. The hub shows that another replica has applied the entries. The local replica must recover the resulting writes
+ *    instead of applying the entries again.
  * 4. The replica has those writes, from a peer or from the hub.
  */
 type FeedPhase =

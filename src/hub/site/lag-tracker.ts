@@ -49,7 +49,7 @@ export class LagTracker {
   /** Whether nothing was missing at the last update, and the replica's vector at that time. */
   #isCaughtUp = false;
   #seenAtUpdate: VersionVector | null = null;
-  /** The other replicas, while this one lacks writes; else null. */
+  /** The site's other replicas, as the hub listed them. Null unless the local replica lacks writes of the hub. */
   #peers: readonly Peer[] | null = null;
 
   constructor(store: LocalStore, steady: () => number, patienceMs: number) {

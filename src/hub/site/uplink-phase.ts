@@ -12,7 +12,7 @@ import type { Sender } from './sender.js';
  *                        recovering ◀─────────┘          any state ──6──▶ closed
  *
  * 1. The hub answers for the first time.
- * 2. No other replica sent the last page, or the writes of this one are overdue at the hub.
+ * 2. No other replica sent the last page, or the local replica's writes have not reached the hub in time.
  * 3. Another replica has taken over, or the sender cannot continue from the hub's position.
  * 4. The replica lacks writes of the hub, and no peer will deliver them in time.
  * 5. The replica has these writes, or a page of the recovery was not taken.

@@ -107,7 +107,7 @@ export class HistoryIndex<Op, Value> {
     return this.#writesAt([...this.#timesOf(client).values()].flat().sort(this.#rules.order));
   }
 
-  /** True if no other write of the history has the client and client time of this one. */
+  /** True if the history has no duplicate of the write: none with the same client and client time. */
   isOnlyCopy({ client, clientTime }: Write<Op>): boolean {
     return this.clients.get(client).isInOrder || this.#timesOf(client).get(clientTime)?.length === 1;
   }

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import {
   releaseWithFormat3,
   releaseWithFormat5,
+  releaseWithFormat6,
   releaseWithGroups,
   releaseWithSkips,
 } from '../../system/releases/released.js';
@@ -18,6 +19,7 @@ test.each([
   ['0.2.0', releaseWithFormat3],
   ['0.3.0', releaseWithSkips],
   ['0.4.0', releaseWithFormat5],
+  ['0.5.0', releaseWithFormat6],
 ])(
   'a group of %s keeps its keys and nodes, and accepts writes, while its members are upgraded one by one',
   async (_, release) => {
@@ -57,6 +59,7 @@ test.each([
   ['0.1.0', releaseWithGroups],
   ['0.3.0', releaseWithSkips],
   ['0.4.0', releaseWithFormat5],
+  ['0.5.0', releaseWithFormat6],
 ])(
   'a database of %s keeps its rows, and accepts statements, while its members are upgraded one by one',
   async (_, release) => {

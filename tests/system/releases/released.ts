@@ -36,6 +36,11 @@ export function releaseWithFormat5(): string {
   return unpacked('613ecd47');
 }
 
+/** Release 0.5.0 (c1a6ee94), the first with data directory format 6. `bundle` may also name one of its libraries. */
+export function releaseWithFormat6(bundle = 'main.cjs'): string {
+  return unpacked('c1a6ee94', 'barista', `dist/src/bin/${bundle}`);
+}
+
 /** `barista/device` of release 63b92299: its `library.ts` for a platform, bundled by esbuild. 77bfd423 has only `node`. */
 export function releasedDeviceLibrary(platform: 'node' | 'browser', commit = '63b92299'): string {
   return unpacked(commit, 'device-library', `${platform}.mjs`);

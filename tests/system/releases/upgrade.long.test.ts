@@ -14,7 +14,13 @@ import { runHere } from '../../cli/here.js';
 import { CLI } from '../../support/barista.js';
 import { folderInPackage } from '../../support/package-folder.js';
 import { freePort } from '../../support/ports.js';
-import { releaseWithFormat3, releaseWithFormat5, releaseWithGroups, releaseWithSkips } from './released.js';
+import {
+  releaseWithFormat3,
+  releaseWithFormat5,
+  releaseWithFormat6,
+  releaseWithGroups,
+  releaseWithSkips,
+} from './released.js';
 
 /*
  * A cluster of release 0.1.0 that is upgraded, one replica after the other, while clients write. `release-0.1.0/barista.mjs.gz` is the
@@ -81,6 +87,7 @@ test.each([
   ['release 63b92299', releaseWithFormat3],
   ['release 0.3.0', releaseWithSkips],
   ['release 0.4.0', releaseWithFormat5],
+  ['release 0.5.0', releaseWithFormat6],
   ['this version', () => CLI],
 ])('from %s loses nothing, and no client notices', async (_, programOf) => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-upgrade-'));

@@ -1,4 +1,4 @@
-import type { Fields } from './fields.js';
+import type { Field, Fields } from './fields.js';
 
 /**
  * The interface between the log and the data it orders. A state machine folds the operations on one key, in the total
@@ -53,6 +53,10 @@ export interface StateMachine<Op, Value> {
   fieldsOf(operation: Op): Fields | undefined;
   /** The stamp of the write whose conflict the operation dismisses; null if it is not a dismissal. */
   dismissed(operation: Op): string | null;
+  /** The fields that a patch sets, or the member of a set change as a field; undefined for any other operation. */
+  editOf(operation: Op): Fields | undefined;
+  /** Null unless the operation is a patch that a server has logged in place of a device's outdated operation. */
+  outdatedOf(operation: Op): Outdated<Op> | null;
   /** A hash of the value, from 0 to 2^53 - 1, that is the same on every replica. */
   digest(value: Value): number;
   /**
@@ -76,6 +80,18 @@ export interface StateMachine<Op, Value> {
   sizeOfValue(value: Value): number;
   /** True if the operations are the same. A retry carries the same operation under the same client time. */
   equal(a: Op, b: Op): boolean;
+}
+
+/** A device's operation that would have undone a later-made write, or revived an expired value. */
+export interface Outdated<Op> {
+  /** The operation as the device made it. */
+  readonly original: Op;
+  /** The fields of its edit that do not apply. */
+  readonly dropped: readonly Field[];
+  /** True if nothing of it applies. */
+  readonly isVoid: boolean;
+  /** False if it is no conflict, as when it has expired with its value. */
+  readonly isLoss: boolean;
 }
 
 /** Encodes operations as a kind and a body. */

@@ -154,7 +154,7 @@ export interface Problem {
   readonly wonBy: string | null;
   /** If JSON objects compete, the fields that lost, as JSON Pointers such as `/address/city`. Absent for a key that is not followed. */
   readonly fields?: readonly string[];
-  /** Makes the write again, as a new write, and dismisses the problem. */
+  /** Makes the write again, as a new write with the same condition, and dismisses the problem. */
   retry(): Promise<DeviceWrite>;
   /** Removes the problem. A conflict is dismissed at the servers too. */
   dismiss(): Promise<void>;
@@ -171,7 +171,7 @@ export interface DeviceConflict<V> {
   readonly wonBy: string | null;
   /** If JSON objects compete, the fields that lost, as JSON Pointers such as `/address/city`. */
   readonly fields?: readonly string[];
-  /** Makes the losing write again, and dismisses the conflict. */
+  /** Makes the losing write again without its condition, and dismisses the conflict. Further calls return that write. */
   restore(): Promise<DeviceWrite>;
   dismiss(): Promise<DeviceWrite>;
 }

@@ -115,7 +115,7 @@ export function ask<R extends Request>(
 export function writeParts(
   core: DeviceCore,
   parts: readonly BatchPart<KvOperation>[],
-  settles = false,
+  settles?: string,
 ): Promise<DeviceWrite> {
   if (parts.some(({ key }) => isReservedKey(key))) throw new BaristaError('ERR_INVALID_KEY', 'the key is reserved');
   return writeWire(
@@ -131,21 +131,29 @@ export function writeParts(
   );
 }
 
-/** A write that `settles` a problem is stored even if the device has too many problems. */
+/**
+ * A write that `settles` a problem is stored even if the device has too many problems. A retry passes the problem's ID,
+ * and is made once: further calls return the first write, unless that was refused.
+ */
 export async function writeWire(
   core: DeviceCore,
   parts: Parts,
-  settles = false,
+  settles?: string | true,
   check?: PartCheck,
 ): Promise<DeviceWrite> {
   if (!settles && core.problems.size >= PROBLEMS_MAX) {
     const advice = 'Retry or dismiss the entries of device.problems.';
     throw new BaristaError('ERR_OVERLOADED', `the device has ${PROBLEMS_MAX} problems`, { advice });
   }
-  const stored = promised<number>((done) => core.write(parts, done, check));
+  const id = settles === true ? undefined : settles;
+  const first = (): number | undefined => (id === undefined ? undefined : core.outbox.retryOf(id));
+  if (core.outbox.isRefused(first() ?? -1)) return writeWire(core, parts, `${id}\0`, check);
+
+  const stored = first() ?? promised<number>((done) => core.write(parts, done, check, id));
   // A bound text field loses its caret unless it has the new value before the input event ends.
   queriesOf(core).flush();
-  return new OutboxWrite(core, await stored, parts[0]?.[0]);
+  const number = await stored;
+  return new OutboxWrite(core, first() ?? number, parts[0]?.[0]);
 }
 
 /** Stands for all writes that servers have accepted so far. */

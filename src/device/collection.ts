@@ -130,7 +130,7 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
       const restore = async (): Promise<DeviceWrite> => {
         if (rule === 'late') throw new BaristaError('ERR_OPTION', 'the write arrived late, and is in effect already');
         const again = withValidator(this.#codec, fromWire(restoring(operation)));
-        const write = await writeParts(core, [{ key, operation: again }], true);
+        const write = await writeParts(core, [{ key, operation: again }], `${stamp} ${key}`);
         await dismiss();
         return write;
       };

@@ -78,8 +78,9 @@ function problemOf(core: DeviceCore, stored: StoredProblem): Problem {
       const why = parts.length === 0 ? 'the device no longer has the writes' : 'the problem was retried or dismissed';
       throw new BaristaError('ERR_GONE', why, { advice: 'Check the current values.' });
     }
-    // The write comes first, so that an interruption loses nothing.
-    const write = await writeWire(core, kind === 'lost' ? parts.map(([key, it]) => [key, restoring(it)]) : parts, true);
+    // The write comes first, so that an interruption loses nothing. It keeps its condition, or a failed booking would
+    // take the room from its guest.
+    const write = await writeWire(core, parts, id);
     await dismiss();
     return write;
   };

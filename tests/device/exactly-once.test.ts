@@ -274,9 +274,11 @@ test('after a restore, an expired value stays expired, and a set change that arr
   const restored = world.server('a', backup, 2);
   for (const device of [ben, ana, ben]) await device.sync();
   expect(ben.problems).toMatchObject([{ kind: 'unsure', writes: [{ kind: 'setRemove', member: 'hot' }] }]);
+  // The addition was made before the removal, and has lost to it.
+  expect(ana.problems).toMatchObject([{ kind: 'lost', writes: [{ kind: 'setAdd' }] }]);
   await ben.problems[0].retry();
   await ben.sync();
-  expect(['tags/1', 'n/sold', 'offer'].map((key) => restored.get(key))).toEqual(['[]', '1', undefined]);
+  expect(['tags/1', 'n/sold', 'offer'].map((key) => restored.get(key))).toEqual([undefined, '1', undefined]);
 });
 
 describe('a device that was restored from a backup', () => {

@@ -69,12 +69,10 @@ describe.each(['patches', 'puts'])('nine keystrokes, written as %s,', (kind) => 
       expect(server.losers().map(nameIn)).toEqual(['Oat']);
       if (compacts) await world.compact([server]);
       for (const device of [ana, ben]) await device.sync();
-      // Patches apply in the order of their arrival.
-      const [ofAna, ofBen] = kind === 'puts' ? [['Oat drink'], []] : [[], ['Soy drink']];
       expect([problemsOf(ana), problemsOf(ben), server.losers().map(nameIn)]).toEqual([
-        ofAna,
-        ofBen,
-        [...ofAna, ...ofBen],
+        ['Oat drink'],
+        [],
+        ['Oat drink'],
       ]);
     });
   });
@@ -105,7 +103,7 @@ test('a patch stays a conflict for the fields that its writer has not set again'
 test('a device lists the conflicts of a prefix', async () => {
   const { world, server, ana } = await shop();
   for (const key of ['item/1', 'item/20']) {
-    server.put(key, '{}');
+    server.put(key, '{"name":"tea"}');
     server.apply(key, { kind: 'putIfAbsent', value: new TextEncoder().encode('{}') });
   }
   await ana.sync();

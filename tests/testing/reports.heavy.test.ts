@@ -42,8 +42,8 @@ async function type(device, field, text, afterEach = () => undefined) {
 describe.each([0, COMPACTION_MS])('after %i ms', (waitMs) => {
   test('a conflict names only the fields that lost, also after an ordinary update', async () => {
     const { cluster, ana, ben, sync, listed } = await shop();
-    await itemsOf(ana).merge('1', { title: 'slow', modified: 1, to: { 'a/b': 1, city: 'Oslo' } });
     await itemsOf(ben).merge('1', { assignee: 'sales', modified: 2, to: { 'a/b': 2, city: 'Oslo', zip: 1 } });
+    await itemsOf(ana).merge('1', { title: 'slow', modified: 1, to: { 'a/b': 1, city: 'Oslo' } });
     await sync();
     await itemsOf(ana).merge('1', { assignee: 'support' });
     await cluster.advance(waitMs + 1_000);
@@ -53,8 +53,8 @@ describe.each([0, COMPACTION_MS])('after %i ms', (waitMs) => {
 
   test.each(['put', 'merge'])('a %s that lost to a patch can be restored and dismissed', async (method) => {
     const { cluster, office, ana, ben, sync, listed } = await shop();
-    await itemsOf(ana).merge('1', { title: 'ana' });
     await itemsOf(ben)[method]('1', { title: 'ben' });
+    await itemsOf(ana).merge('1', { title: 'ana' });
     await itemsOf(ben).merge('1', { other: 1 });
     await cluster.advance(waitMs);
     await sync();
@@ -84,9 +84,9 @@ describe.each([0, COMPACTION_MS])('after %i ms', (waitMs) => {
 
 test('a problem gains the fields that a later push overwrites', async () => {
   const { ana, ben, sync } = await shop();
+  await itemsOf(ben).merge('1', { title: 'ben', status: 'done', kept: true });
   await type(ana, 'title', 'x'.repeat(300));
   await itemsOf(ana).merge('1', { status: 'doing' });
-  await itemsOf(ben).merge('1', { title: 'ben', status: 'done', kept: true });
   await sync();
   expect(ben.problems.map(({ fields }) => fields)).toEqual([['/title', '/status']]);
 });
@@ -98,12 +98,16 @@ test.each([
   ['a list', (it) => it.merge('1', { tags: ['a'] }), [{ tags: ['b'] }]],
   ['a value that is no object', (it) => it.put('1', 'text'), [{ title: 'ana' }]],
 ])('%s is not lost in silence', async (_, write, patches) => {
-  const { ana, ben, sync, listed } = await shop();
-  const codec = json(undefined, { bigints: true });
-  for (const patch of patches) await itemsOf(ana, codec).merge('1', patch);
-  await write(itemsOf(ben, codec));
-  await sync();
-  expect([(await listed()).length, ben.problems.length, ana.problems.length]).toEqual([1, 1, 0]);
+  for (const isAnaLater of [true, false]) {
+    const { ana, ben, sync, listed } = await shop({ title: 'first', to: { city: 'Bern' } });
+    const codec = json(undefined, { bigints: true });
+    if (isAnaLater) await write(itemsOf(ben, codec));
+    for (const patch of patches) await itemsOf(ana, codec).merge('1', patch);
+    if (!isAnaLater) await write(itemsOf(ben, codec));
+    await sync();
+    const [loser, winner] = isAnaLater ? [ben, ana] : [ana, ben];
+    expect([(await listed()).length, loser.problems.length, winner.problems.length]).toEqual([1, 1, 0]);
+  }
 });
 
 test('a title that is saved twice is listed once if a reopened device overwrites it', async () => {

@@ -73,7 +73,7 @@ function Conflict({ cafe, problem, settle }) {
       <h2>
         {who} also changed the note of table {order.table}
       </h2>
-      <p>Their note arrived later, so it replaced yours.</p>
+      <p>Their note is newer, so it replaced yours.</p>
       <div className="versions">
         <Version title="Yours" note={note} action="Use mine" onChoose={() => settle(true)} />
         <Version title="Now" note={order.note} action="Keep this" onChoose={() => settle(false)} />

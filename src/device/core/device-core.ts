@@ -245,11 +245,11 @@ export class DeviceCore {
   /**
    * Stores a write or batch of valid operations durably, and returns its number. Calls keep their order. The view shows
    * the write at once, and drops it if it cannot be stored, or if `check` throws for one of its parts. That receives the
-   * part's position, and the number under which the view shows it.
+   * part's position, and the number under which the view shows it. Of the writes with one `settles`, only the first counts.
    */
-  write(parts: Parts, done: Done<number>, check?: PartCheck): void {
+  write(parts: Parts, done: Done<number>, check?: PartCheck, settles?: string): void {
     if (this.#closed !== null) return done(fail(this.#closed));
-    const write = this.#store.show(parts, Math.floor(this.#options.clock.now()));
+    const write = this.#store.show(parts, Math.floor(this.#options.clock.now()), settles);
     const checkAll = (): void => {
       if (check) for (const [at, [, { number }]] of write.parts.entries()) check(this.#view(), at, number);
     };

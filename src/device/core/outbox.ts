@@ -16,7 +16,7 @@ const RETAINED_LENGTH_MAX = 16 * 1024 * 1024;
 export type Parts = readonly (readonly [key: string, operation: WireOperation])[];
 
 /** A record of the outbox. `made` is corrected by the offset of that time, and `at` is the device's own clock. */
-export type OutboxRecord = Pick<PushedWrite, 'tag' | 'made' | 'after' | 'seen' | 'parts'> & {
+export type OutboxRecord = Pick<PushedWrite, 'tag' | 'made' | 'after' | 'seen' | 'parts' | 'had' | 'settles'> & {
   readonly at: number;
   /** Set in the first write of an opened device: the writer of this record and the later ones (writers.ts). */
   readonly writer?: string | undefined;
@@ -29,7 +29,7 @@ export interface QueuedWrite extends OutboxRecord {
 }
 
 /** A write that the view shows while the storage flushes it. */
-export interface UnstoredWrite extends Pick<OutboxRecord, 'tag' | 'at'> {
+export interface UnstoredWrite extends Pick<OutboxRecord, 'tag' | 'at' | 'settles'> {
   readonly parts: readonly (readonly [key: string, part: PendingPart])[];
 }
 
@@ -52,6 +52,8 @@ export class Outbox {
   /** The highest number that is not pending. It falls with the mark. */
   #settled = 0;
   #refusals: Meta['refusals'] = [];
+  /** By the ID of a problem or conflict, the number of the write that has retried it. */
+  readonly #retries = new Map<string | undefined, number>();
 
   /** Takes over the writes that an earlier outbox is still storing. */
   constructor(earlier?: Outbox) {
@@ -80,12 +82,22 @@ export class Outbox {
     return isRefused(this.#refusals, number);
   }
 
+  /** The number of the write that `settles` this ID; undefined if the outbox has none. */
+  retryOf(id: string): number | undefined {
+    return this.#retries.get(id);
+  }
+
   /** Shows a write until it is added, or withdrawn. */
-  show(operations: Parts, at: number, drawTag: () => number): UnstoredWrite {
+  show(operations: Parts, at: number, drawTag: () => number, settles?: string): UnstoredWrite {
     let tag = drawTag();
     while (this.#unstored.has(tag)) tag = drawTag();
     const number = ++this.#provisional;
-    const write = { tag, at, parts: operations.map(([key, operation]) => [key, { number, operation }] as const) };
+    const write = {
+      tag,
+      at,
+      settles,
+      parts: operations.map(([key, operation]) => [key, { number, operation }] as const),
+    };
     this.#unstored.set(tag, write);
     for (const [key, part] of write.parts) this.pendingOn.add(key, part);
     return write;
@@ -108,9 +120,13 @@ export class Outbox {
   }
 
   /** Adds the next stored write, and the keys that it changes to `changed`. */
-  add(write: QueuedWrite, changed: Set<string>): void {
-    const { number, tag, at, writer } = write;
+  add(stored: QueuedWrite, changed: Set<string>): void {
+    const { number, tag, at, writer, settles } = stored;
     if (number <= this.highest) return;
+    // Two tabs may retry one problem at once. Every tab reads the records in this order, and empties the second.
+    const isRepeat = this.#retries.has(settles);
+    const write = isRepeat ? { ...stored, parts: [] } : stored;
+    if (settles !== undefined && !isRepeat) this.#retries.set(settles, number);
     const last = this.#writes.at(-1);
     assert(!(last && number <= last.number), 'writes are in order');
     this.highest = number;
@@ -118,7 +134,7 @@ export class Outbox {
     if (writer !== undefined) this.writers.push([writer, number]);
     const shown = this.#unstored.get(tag);
     const isPending = number > this.#settled && !this.isRefused(number);
-    if (shown?.at === at && isPending) {
+    if (shown?.at === at && isPending && !isRepeat) {
       this.#unstored.delete(tag);
       this.pendingLength += write.length;
       for (const [key, part] of shown.parts) if (this.pendingOn.renumber(key, part, number)) changed.add(key);
@@ -157,6 +173,7 @@ export class Outbox {
     this.pendingOn.invalidateReading(changed);
     const trimmed = Math.min(meta.trimmed, settled);
     const forgotten = writes.splice(0, countUpTo(writes, trimmed));
+    for (const { settles } of forgotten) this.#retries.delete(settles);
     if (forgotten.some(({ writer }) => writer !== undefined)) {
       this.writers = this.writers.filter(([, from]) => from > trimmed);
     }

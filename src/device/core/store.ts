@@ -168,8 +168,8 @@ export class Store {
   }
 
   /** Adds a write to the view before it is stored. The caller appends it, or withdraws it. */
-  show(parts: Parts, at: number): UnstoredWrite {
-    return this.outbox.show(parts, at, () => this.#random.below(2 ** 32));
+  show(parts: Parts, at: number, settles?: string): UnstoredWrite {
+    return this.outbox.show(parts, at, () => this.#random.below(2 ** 32), settles);
   }
 
   /** Removes a write from the view, unless it was loaded from the storage. */

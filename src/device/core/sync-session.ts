@@ -328,11 +328,12 @@ export class SyncSession implements Session {
     let room = this.#push.bytes;
     for (const write of outbox.after(last, this.#push.count)) {
       if (room <= 0) break;
-      const { number, tag, after, seen } = write;
+      const { number, tag, after, seen, had, settles } = write;
       // A server that has not heard of a refusal would accept the write, which the application may have repeated since.
       const parts = outbox.isRefused(number) ? [] : write.parts;
       const again = number <= meta.confirmed ? { again: true as const } : {};
-      writes.push({ number, tag, made: this.#madeOf(write), at: Math.max(write.at, 0), after, seen, parts, ...again });
+      const at = Math.max(write.at, 0);
+      writes.push({ number, tag, made: this.#madeOf(write), at, after, seen, parts, had, settles, ...again });
       room -= write.length;
     }
     if (writes.length === 0) return;

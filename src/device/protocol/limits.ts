@@ -46,3 +46,6 @@ export function nextPageBytes(bytes: number, ms: number): number {
   if (ms < 1_000) return Math.min(4 * bytes, PAGE_BYTES_MAX);
   return ms > 8_000 ? Math.max(bytes / 2, PAGE_BYTES_MIN) : bytes;
 }
+
+/** The most fields of a patch whose digests a write carries. */
+export const HAD_FIELDS_MAX = 256;

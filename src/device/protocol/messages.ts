@@ -49,6 +49,13 @@ export interface PushedWrite {
   readonly seen?: Cursor['seen'] | undefined;
   /** Empty if a server has refused the write. It then only advances the mark. */
   readonly parts: readonly Part[];
+  /**
+   * For each part that is a patch or set change, the digests of its fields in that state (kv-edits.ts). The server may
+   * have only a later put, and cannot tell otherwise which fields that has changed. A list is empty if they are unknown.
+   */
+  readonly had?: readonly (readonly number[])[] | undefined;
+  /** If the write is a retry or a restore, the ID of its problem or conflict. */
+  readonly settles?: string | undefined;
   /** Set if a server had accepted it before. */
   readonly again?: true;
 }

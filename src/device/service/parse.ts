@@ -7,6 +7,7 @@ import { BATCH_PARTS_MAX, DEFAULT_LIMITS, ORIGINS_MAX } from '../../base/limits.
 import { edited, textIn } from '../protocol/edits.js';
 import {
   DEVICE_PROTOCOL,
+  HAD_FIELDS_MAX,
   MESSAGE_BYTES_MAX,
   NUMBER_MAX,
   PREFIXES_MAX,
@@ -100,6 +101,8 @@ const WRITE = object({
   after: integer(),
   seen: optional(list(tuple(isOrigin, integer()), SEEN_MAX)),
   parts: list(tuple(text(), OPERATION, integer()), 2 * BATCH_PARTS_MAX),
+  had: optional(list(list(integer(), HAD_FIELDS_MAX), 2 * BATCH_PARTS_MAX)),
+  settles: optional(text(DEFAULT_LIMITS.keyBytesMax + 1_024)),
   again: optional((value) => value === true),
 });
 const WRITES = list(WRITE, PUSH_WRITES_MAX);
@@ -114,7 +117,7 @@ function withoutEdits(items: unknown): unknown {
     const previous = writes.at(-1) as PushedWrite;
     const isEdit = EDIT(item) && WRITE(previous) && textIn(previous) !== undefined;
     const write = isEdit ? edited(previous, item as Edit) : (item as PushedWrite);
-    if (isEdit) room -= JSON.stringify(write.parts).length;
+    if (isEdit) room -= JSON.stringify([write.parts, write.had]).length;
     if (room < 0) throw malformed(`the edits of the push describe more than ${MESSAGE_BYTES_MAX} bytes`);
     writes.push(write);
   }

@@ -1,4 +1,5 @@
-import { bytesOf, textOf } from '../../base/byte-codec.js';
+import { bytesOf, sameBytes, textOf } from '../../base/byte-codec.js';
+import { compareNumberTexts } from './decimal.js';
 import { EXACT_PROCEDURES, jsonMergePatchExisting } from './exact-procedures.js';
 import { isTooDeep, parseJson } from './json-text.js';
 import type { Merge, MergeCall } from './merge.js';
@@ -115,6 +116,30 @@ export const INEXACT_PROCEDURES: ReadonlyMap<string, Merge> = /* @__PURE__ */ ne
   ['add-to-list@1', addToList],
   ['first-free-slot@1', firstFreeSlot],
 ]);
+
+/** True if the value is already what a merge asks for, whose built-in procedure chooses among values. */
+export function isSatisfied(
+  procedure: string,
+  { value, expected, current }: MergeCall & { current: Uint8Array },
+): boolean {
+  const written = textOf(value) ?? '';
+  const there = textOf(current) ?? '';
+  switch (procedure) {
+    case 'highest@1':
+      return (compareNumberTexts(written, there) ?? 1) <= 0;
+    case 'lowest@1':
+      return (compareNumberTexts(there, written) ?? 1) <= 0;
+    case 'keep-both@1':
+      return sameBytes(value, current) || keptOf(there)?.includes(written) === true;
+    case 'first-wins@1':
+    case 'if-there@1':
+    case 'unless-there@1':
+      // Two tills that both replace 10 tickets by 9 have sold two, so a failed expectation stays a conflict.
+      return expected === undefined && sameBytes(value, current);
+    default:
+      return false;
+  }
+}
 
 function isObject(value: Json | undefined): value is { readonly [name: string]: Json } {
   return typeof value === 'object' && value !== null && !Array.isArray(value);

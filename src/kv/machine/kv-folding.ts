@@ -2,6 +2,7 @@ import { bytesOf, isBytes, sameBytes, textOf, utf8Length } from '../../base/byte
 import { compareKeys } from '../../base/ids.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { Folding, Reading } from '../../base/state-machine.js';
+import { isSatisfied } from './built-in-procedures.js';
 import { parseJson } from './json-text.js';
 import { isPatch } from './kv-conflicts.js';
 import type { KvOperation } from './kv-operation.js';
@@ -101,16 +102,23 @@ export class KvFolding implements Folding<KvOperation, Uint8Array> {
   }
 
   isMet(operation: KvOperation, date: number): boolean {
-    if (operation.kind === 'merge' && isPatch(operation) && !this.#isExpired(date)) {
-      const current = this.value();
-      const merge = this.#procedures.find(operation.procedure, operation.exact === true);
-      const patched = merge?.({ value: operation.value, expected: undefined, current });
-      return patched !== undefined && sameBytes(patched, current);
-    }
-    if (operation.kind !== 'setAdd' && operation.kind !== 'setRemove') return false;
     if (this.#isExpired(date)) return operation.kind === 'setRemove';
+    if (operation.kind === 'putIfAbsent') return sameBytes(operation.value, this.value());
+    if (operation.kind === 'merge') return this.#isMergeMet(operation);
+    if (operation.kind !== 'setAdd' && operation.kind !== 'setRemove') return false;
     const set = this.#set();
     return set !== null && set.members.has(operation.member) === (operation.kind === 'setAdd');
+  }
+
+  #isMergeMet(operation: Extract<KvOperation, { kind: 'merge' }>): boolean {
+    const { procedure, value, expects, exact } = operation;
+    const current = this.value();
+    if (current === undefined) return false;
+    if (!isPatch(operation))
+      return isSatisfied(procedure, { value, expected: isBytes(expects) ? expects : undefined, current });
+    const merge = this.#procedures.find(procedure, exact === true);
+    const patched = merge?.({ value, expected: undefined, current });
+    return patched !== undefined && sameBytes(patched, current);
   }
 
   value(): Uint8Array | undefined {

@@ -1,4 +1,5 @@
 import { TTL_MS_MAX } from '../../base/limits.js';
+import { isPatch } from './kv-conflicts.js';
 import type { KvOperation } from './kv-operation.js';
 
 /** The built-in procedures that choose among whole values. Running one again would make the same choice. */
@@ -21,4 +22,10 @@ export function restorable(operation: KvOperation, date: number, ticksPerMs: num
   const { value, expires } = operation;
   const ttlMs = Math.min(Math.max(Math.ceil((expires - date) / ticksPerMs), 1), TTL_MS_MAX);
   return { kind: 'put', value, ttlMs, expires };
+}
+
+/** True if repeating the operation may add to its effect, so that it must be restored only once. */
+export function accumulates(operation: KvOperation): boolean {
+  if (operation.kind !== 'merge') return operation.kind === 'increment' || operation.kind === 'append';
+  return !isPatch(operation) && !CHOOSING.test(operation.procedure);
 }

@@ -8,9 +8,11 @@ import { INEXACT_PROCEDURES } from './built-in-procedures.js';
 import { EXACT_PROCEDURES } from './exact-procedures.js';
 import { bodyOf, kindOf, kvOperationCodec } from './kv-codec.js';
 import { dismissed, isPatch } from './kv-conflicts.js';
+import { editOf } from './kv-edits.js';
 import { fieldsOf } from './kv-fields.js';
 import { KvFolding, membersOf, type ProcedureFinder } from './kv-folding.js';
 import type { KvOperation, Lasting } from './kv-operation.js';
+import { outdatedOf } from './kv-outdated.js';
 import { slotsOf } from './kv-slots.js';
 import { isProcedureName, Procedures } from './procedures.js';
 
@@ -80,6 +82,8 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
     isPatch,
     fieldsOf,
     dismissed,
+    editOf,
+    outdatedOf,
     digest: (value) => {
       const digest = new Digest();
       digest.bytes(value);

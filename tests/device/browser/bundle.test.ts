@@ -8,7 +8,7 @@ import { openReplica } from '../../../src/server/library.js';
 import { memoryStorage } from '../memory-storage.js';
 
 /** Catches unintended growth. `npm run bench -- devices` compares the size with PouchDB's. */
-const GZIPPED_BYTES_MAX = 50_750;
+const GZIPPED_BYTES_MAX = 53_260;
 
 async function bundled(contents, options = {}) {
   const stdin = { contents, resolveDir: fileURLToPath(new URL('../../..', import.meta.url)) };

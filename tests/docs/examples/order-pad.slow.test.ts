@@ -54,7 +54,7 @@ describe.skipIf(!hasChromium)('the order pad', () => {
     const editing = await bo.page.screenshot();
     await bo.tap('Done');
 
-    // Bo's note arrives later, so it wins. All items are kept, and both payments count.
+    // Bo's note was typed later, so it wins. All items are kept, and both payments count.
     for (const waiter of [ana, bo]) await waiter.setOnline(true);
     await ana.shows('.problem h2', ['Bo also changed the note of table 4']);
     await ana.shows('.version p', ['To go', 'Oat milk']);

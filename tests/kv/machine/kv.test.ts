@@ -108,7 +108,7 @@ const operation: fc.Arbitrary<KvOperation> = fc.oneof(
   fc.constantFrom('9', '[]').map((value): KvOperation => ({ kind: 'putIfAbsent', value: bytes(value) })),
 );
 
-test('only a set operation can find that its effect already holds', () => {
+test('a set operation or a put-if-absent can find that its effect already holds', () => {
   const isMet = (before: string | null, one: KvOperation): boolean =>
     kvMachine.begin(before === null ? undefined : bytes(before)).isMet(one);
   expect([setAdd('a'), setAdd('b'), setRemove('a'), setRemove('b')].map((one) => isMet('["a"]', one))).toEqual([
@@ -119,7 +119,7 @@ test('only a set operation can find that its effect already holds', () => {
   ]);
   expect([setAdd('a'), setRemove('a')].map((one) => isMet(null, one))).toEqual([false, true]);
   for (const one of [setAdd('a'), setRemove('a'), increment(1), append('x')]) expect(isMet('text', one)).toBe(false);
-  expect(isMet('x', { kind: 'putIfAbsent', value: bytes('x') })).toBe(false);
+  expect(['x', 'y'].map((before) => isMet(before, { kind: 'putIfAbsent', value: bytes('x') }))).toEqual([true, false]);
 });
 
 test('a run of operations gives the same value as applying them one by one', () => {

@@ -41,12 +41,14 @@ test("a patch and an offline device's edit compete only for the fields that both
   device.pause();
   const issues = device.collection('issue/', json());
   await issues.merge('1', { title: 'Drip', state: 'done' });
+  // The device's estimate of the server's clock is off by up to a round trip.
+  await new Promise((resolve) => setTimeout(resolve, 1_000));
   await patch(replica, '/keys/issue/1', '{"title":"Flood","owner":"bo"}');
   device.resume();
   await device.synced();
-  // Of two patches, the later arrival wins.
-  expect(await issues.get('1')).toEqual({ title: 'Drip', state: 'done', owner: 'bo' });
-  expect(await issues.conflicts()).toMatchObject([{ fields: ['/title'], operation: { value: { title: 'Flood' } } }]);
+  // Of two patches, the one that was made later wins.
+  expect(await issues.get('1')).toEqual({ title: 'Flood', state: 'done', owner: 'bo' });
+  expect(await issues.conflicts()).toMatchObject([{ fields: ['/title'], operation: { value: { title: 'Drip' } } }]);
 });
 
 test('a patch that is invalid or cannot apply is refused, and writes nothing', async () => {

@@ -14,7 +14,7 @@ import { firstItems, iterable } from '../model/sequences.js';
 import { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, nameStamp, type StampOrder, type Write, type WriteId } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
-import type { Ledger } from './ledger.js';
+import { type Ledger, supersedes } from './ledger.js';
 import { conflictOf, findLosers, retractedBy, withInputs } from './losers.js';
 import { lostFieldsOf } from './lost-fields.js';
 import { tailOf } from './tail.js';
@@ -131,12 +131,12 @@ export class ConflictIndex<Op, Value> {
       log.get({ key, ...lost.stamp }) ??
       writeAt(writes, lost.stamp, rules.order) ??
       (floor as Write<Op>);
-    const conflict = { ...listed, operation };
+    const conflict = { ...listed, operation: rules.machine.outdatedOf(operation)?.original ?? operation };
     const current = (): Fields | undefined => {
       const folded = log.read(key);
       return folded?.kind === 'value' ? rules.machine.fieldsOf(rules.machine.total(folded.value, null)) : undefined;
     };
-    const fields = lostFieldsOf(conflict, entry, current, rules);
+    const fields = lostFieldsOf({ ...listed, operation }, entry, current, rules);
     return fields === undefined ? conflict : { fields, ...conflict };
   }
 
@@ -350,9 +350,11 @@ export class ConflictIndex<Op, Value> {
     if (before === undefined && !isContested && kept.length === 0) return;
     const dismissed = new Set(history.map(({ operation }) => rules.machine.dismissed(operation)));
     const retracted = retractedBy({ base: log.storage.base(key), history: claimed }, kept, rules);
+    const unrecorded = logged.filter((it) => supersedes(it, ledger.find(key, it.lost.stamp)));
+    const names = new Set(unrecorded.map(({ lost }) => nameStamp(lost.stamp)));
     const open = [
-      ...kept.filter((conflict) => !retracted.has(conflict)),
-      ...logged.filter(({ lost }) => ledger.find(key, lost.stamp) === undefined),
+      ...kept.filter((it) => !retracted.has(it) && !(it.rule === 'late' && names.has(nameStamp(it.lost.stamp)))),
+      ...unrecorded,
     ].filter(({ lost }) => !dismissed.has(nameStamp(lost.stamp)));
     if (isContested || kept.length > 0) this.#keys.set(key, { logged, open, isContested });
     else this.#keys.delete(key);

@@ -30,6 +30,9 @@ export function lostFieldsOf<Op, Value>(
   rules: KeyRules<Op, Value>,
 ): readonly string[] | undefined {
   const { machine, order } = rules;
+  const outdated = machine.outdatedOf(operation);
+  if (outdated?.isLoss === true && (winner === null || order(winner.stamp, lost.stamp) < 0))
+    return machine.isPatch(outdated.original) && typeof current() === 'object' ? namesOf(outdated.dropped) : undefined;
   if (rule === 'late' || winner === null || typeof machine.fieldsOf(operation) !== 'object') return undefined;
   const { floor, writes: trail } = unfold(base, rules);
   const lists = [listOf(floor), trail, history];

@@ -12,7 +12,7 @@ import { patchKnows, patchKnowsBase } from './patch-knowledge.js';
  * else null. So a busy counter, or a document that is being typed, is not replayed whole each time it is judged.
  */
 export function tailOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, from: number): KeyWindow<Op> | null {
-  const { isBlind, isPatch } = log.rules.machine;
+  const { isBlind, isPatch, outdatedOf } = log.rules.machine;
   const history = log.storage.view(key);
   let start = countEarlier(history, from);
   const patches = history.slice(start).filter(({ operation }) => isPatch(operation));
@@ -22,7 +22,8 @@ export function tailOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, from
     start -= 1;
     if (isPatch((history.at(start) as Write<Op>).operation)) left -= 1;
   }
-  if (start === 0 || history.slice(start).some(({ operation }) => isBlind(operation))) return null;
+  const reachesBack = ({ operation }: Write<Op>): boolean => isBlind(operation) || outdatedOf(operation) !== null;
+  if (start === 0 || history.slice(start).some(reachesBack)) return null;
   // It may also overwrite any earlier put or patch that its writer had not seen.
   if (
     patches.length > 0 &&

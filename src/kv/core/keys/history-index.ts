@@ -29,6 +29,10 @@ export class HistoryIndex<Op, Value> {
   /** No blind write, and no other operation, has a higher accept time. */
   lastBlind = 0;
   lastOperation = 0;
+  /** No dismissal has a higher accept time. */
+  lastDismissal = 0;
+  /** False if no write starts a time to live. */
+  hasTtl = false;
   /** True if a write was moved or withdraws its copies, which may then be at any distance. */
   hasFarCopies = false;
   readonly #history: () => History<Op>;
@@ -36,6 +40,8 @@ export class HistoryIndex<Op, Value> {
   /** The stamps by client time, in order, of the clients for which `clients` could not answer. */
   readonly #listed = new Map<ClientId, Map<number, readonly AcceptStamp[]>>();
   #listedWrites = 0;
+  /** The client of the write that was added last, and the highest accept times of all writes and of those of others. */
+  readonly #run = { client: '', last: 0, lastOfOthers: 0 };
   /**
    * The writes with predecessors other than the write before them, and those that may replace earlier ones of their
    * clients.
@@ -102,6 +108,11 @@ export class HistoryIndex<Op, Value> {
     return writes.filter((write) => write.client === client && write.clientTime === clientTime);
   }
 
+  /** No write of another client has a higher accept time. */
+  lastOfOthers(client: ClientId): number {
+    return client === this.#run.client ? this.#run.lastOfOthers : this.#run.last;
+  }
+
   /** All writes of the client, in order. */
   writesOf(client: ClientId): readonly Write<Op>[] {
     return this.#writesAt([...this.#timesOf(client).values()].flat().sort(this.#rules.order));
@@ -137,6 +148,11 @@ export class HistoryIndex<Op, Value> {
     this.hasFarCopies ||= withdrawsCopies(write) || (!this.latest.has(origin) && isMoved(write));
     this.latest.raise(origin, acceptTime);
     this.#count(write, 1);
+    this.#run.lastOfOthers = this.lastOfOthers(client);
+    this.#run.last = Math.max(this.#run.last, acceptTime);
+    this.#run.client = client;
+    this.hasTtl ||= machine.hasTtl(operation);
+    if (machine.dismissed(operation) !== null) this.lastDismissal = Math.max(this.lastDismissal, acceptTime);
     const times = this.#listed.size === 0 ? undefined : this.#listed.get(client);
     if (times !== undefined) this.#list(times, write);
     const isBlind = machine.isBlind(operation);

@@ -1,10 +1,12 @@
 import { MARK_KEYS } from '../../../base/device-id.js';
 import { yieldsTo } from '../keys/effects.js';
 import { isOverruledByBase, madeOf, overruled } from '../keys/overruling.js';
+import { unfold } from '../keys/trail.js';
 import type { DeviceKnowledge } from '../messages/messages.js';
 import { iterable } from '../model/sequences.js';
 import { type Write, withBound } from '../model/write.js';
 import { place } from './device-placement.js';
+import { listIfLate } from './late-operations.js';
 import type { WriteLog } from './write-log.js';
 
 /*
@@ -20,21 +22,33 @@ export function acceptOfDevice<Op, Value>(
   made: number,
   saw: DeviceKnowledge,
 ): void {
-  // Servers estimate the time differently, and a write must not be overruled by an earlier one of its device.
-  const earlier = writes.flatMap((write) => lastEarlierOn(log, write, saw) ?? []);
-  const madeAt = Math.max(made, ...earlier.map(madeOf));
+  const madeAt = madeAtOf(log, writes, made, saw);
   const placed = writes.map((write) => place(log, withBound(write, madeAt), saw));
   log.append(placed);
   for (const write of placed) {
     const base = log.storage.base(write.key);
     if (base !== null) log.ledger.arrived(write, base, { isClaimed: true, mayHaveSeenBase: false });
+    if (saw.isTimed === true) listIfLate(log, write, saw.times.get(write.key) ?? 0);
   }
+}
+
+type Unstamped = Pick<Write<never>, 'key' | 'client' | 'clientTime'>;
+
+/** Servers estimate the time `made` differently, and a write must not be overruled by an earlier one of its device. */
+export function madeAtOf<Op, Value>(
+  log: WriteLog<Op, Value>,
+  writes: readonly Unstamped[],
+  made: number,
+  saw: DeviceKnowledge,
+): number {
+  const earlier = writes.flatMap((write) => lastEarlierOn(log, write, saw) ?? []);
+  return Math.max(made, ...earlier.map(madeOf));
 }
 
 /** The last write of the same device on the key. */
 function lastEarlierOn<Op, Value>(
   log: WriteLog<Op, Value>,
-  { key, client, clientTime }: Write<Op>,
+  { key, client, clientTime }: Unstamped,
   saw: DeviceKnowledge,
 ): Write<Op> | undefined {
   if (key.startsWith(MARK_KEYS)) return undefined;
@@ -43,7 +57,10 @@ function lastEarlierOn<Op, Value>(
   // whose storage is erased has seen less than before. Its delete would lose to a write that its earlier put has beaten.
   const isEarlier = (other: Write<Op>): boolean =>
     (other.client === client && other.clientTime < clientTime) || saw.isEarlier(other);
-  return log.storage.history(key).findLast(isEarlier) ?? (base !== null && isEarlier(base) ? base : undefined);
+  const logged = log.storage.history(key).findLast(isEarlier);
+  if (logged !== undefined || base === null || !isEarlier(base)) return logged;
+  // A total has only the time at which its last write arrived. The rest of an interrupted push was made long before that.
+  return unfold(base, log.rules).writes.findLast(isEarlier) ?? base;
 }
 
 /**

@@ -31,7 +31,7 @@ export interface PastWrite<Op> extends WriteName {
   readonly resubmitted: boolean;
   /** Set if the write was knowingly overwritten and its value dropped. `operation` is then meaningless. */
   readonly replaced?: true;
-  /** Set in the answer to `only` if the write is a conflict of the rule `late`. */
+  /** Set in the answer to `only` if the write is a conflict of the rule `late`, or was restored. It must not be repeated. */
   readonly late?: true;
 }
 

@@ -4,7 +4,7 @@ import { nameOf, outcomesOf } from '../keys/outcomes.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { Fate, HistoryReply, HistoryRequest, PastBase, PastWrite, Stage } from '../messages/history.js';
-import { type AcceptStamp, hasSameStamp, type Write } from '../model/write.js';
+import { type AcceptStamp, hasSameStamp, nameStamp, type Write } from '../model/write.js';
 
 /** The limits of one page, regardless of the request. */
 const WRITES_MAX = 4_096;
@@ -14,6 +14,39 @@ type Page<Op> = Extract<HistoryReply<Op>, { kind: 'history' }>;
 
 /** Returns a page of the retained writes on a key, each with its outcome as of `asOf`. */
 export function historyPage<Op, Value>(
+  log: WriteLog<Op, Value>,
+  request: Omit<HistoryRequest, 'needs'>,
+  stageOf: (stamp: AcceptStamp) => Stage,
+  asOf: number,
+): Page<Op> {
+  const page = pageOf(log, request, stageOf, asOf);
+  const [write] = request.only === null ? [] : page.writes;
+  return write !== undefined && wasRestored(log, request.key, write)
+    ? { ...page, writes: [{ late: true, ...write }] }
+    : page;
+}
+
+/**
+ * True if a client has repeated an operation that must count once, and has then dismissed its conflict. Once that dismissal
+ * is compacted, the lost write is gone.
+ */
+function wasRestored<Op, Value>(log: WriteLog<Op, Value>, key: string, { stamp, operation }: PastWrite<Op>): boolean {
+  const { machine } = log.rules;
+  if (machine.isBlind(operation) || machine.isIdempotent(operation)) return false;
+  const index = log.histories.indexOf(key);
+  if (index !== null && index.lastDismissal < stamp.acceptTime) return false;
+
+  const name = nameStamp(stamp);
+  // A client may restore several writes at once, so others may come between the repetition and the dismissal.
+  const repeaters = new Set<string>();
+  for (const write of log.storage.history(key).filter((it) => log.order(it, stamp) > 0)) {
+    if (machine.dismissed(write.operation) === name && repeaters.has(write.client)) return true;
+    if (machine.equal(write.operation, operation)) repeaters.add(write.client);
+  }
+  return false;
+}
+
+function pageOf<Op, Value>(
   log: WriteLog<Op, Value>,
   { key, after, only, writesMax }: Omit<HistoryRequest, 'needs'>,
   stageOf: (stamp: AcceptStamp) => Stage,
@@ -25,10 +58,11 @@ export function historyPage<Op, Value>(
   const asked = only ?? after;
   const index = asked === null ? 0 : positionOf(history, asked, order);
   const isThere = index < history.length && asked !== null && order(history[index] as Write<Op>, asked) === 0;
-  const kept =
-    only === null ? undefined : (log.ledger.find(key, only) ?? (isThere ? undefined : loserInBase(log, key, only)));
+  const kept = only === null ? undefined : conflictFor(log, key, only, isThere ? history[index] : undefined);
+  const asMade = (operation: Op): Op => rules.machine.outdatedOf(operation)?.original ?? operation;
   if (kept !== undefined) {
-    const { lost, operation, rule, winner: by } = kept;
+    const { lost, rule, winner: by } = kept;
+    const operation = asMade(kept.operation);
     const fate: Fate =
       by !== null && rule === 'overwritten' ? { kind: rule, by } : { kind: 'no-effect', rule: 'inapplicable', by };
     const outcome = rule === 'late' ? ({ fate: { kind: 'stands' }, late: true } as const) : { fate };
@@ -46,7 +80,8 @@ export function historyPage<Op, Value>(
     const write = history[position] as Write<Op>;
     const fate = outcomes.writes[position - window.start] as Fate;
     bytes += log.bytesOf(write);
-    const { operation, resubmitted, valueDropped } = write;
+    const { resubmitted, valueDropped } = write;
+    const operation = asMade(write.operation);
     const name = nameOf(write);
     const past = { operation, fate, stage: stageOf(name.stamp), resubmitted: resubmitted === true, ...name };
     // Clients would mistake the emptied operation for a value.
@@ -61,8 +96,23 @@ export function historyPage<Op, Value>(
   return { kind: 'history', base: baseOf(base, ofBase.base), writes, more };
 }
 
-/** A write of the base that has lost to a patch in the log. The ledger has it only once that patch is compacted. */
-function loserInBase<Op, Value>(
+/**
+ * The conflict that decides the fate of a write, if a replay of the log does not. The ledger lacks a loss to a write in the
+ * log, and the loss of an outdated write, until those are compacted.
+ */
+function conflictFor<Op, Value>(
+  log: WriteLog<Op, Value>,
+  key: string,
+  stamp: AcceptStamp,
+  logged: Write<Op> | undefined,
+): Conflict<Op> | undefined {
+  const recorded = log.ledger.find(key, stamp);
+  if (recorded !== undefined) return recorded.rule === 'late' ? (listedLoser(log, key, stamp) ?? recorded) : recorded;
+  const isReplayed = logged !== undefined && log.rules.machine.outdatedOf(logged.operation) === null;
+  return isReplayed ? undefined : listedLoser(log, key, stamp);
+}
+
+function listedLoser<Op, Value>(
   { conflicts }: WriteLog<Op, Value>,
   key: string,
   stamp: AcceptStamp,

@@ -1,0 +1,82 @@
+import { deviceOfClient, isDeviceClient } from '../../../base/device-id.js';
+import { leavesOf, pointerOf } from '../../../base/fields.js';
+import type { Outdated } from '../../../base/state-machine.js';
+import { madeOf } from '../keys/overruling.js';
+import type { KeyRules } from '../model/key-rules.js';
+import type { Write } from '../model/write.js';
+
+/* The conflicts of outdated operations. The accepting server has decided that they lose, but has not recorded to which write. */
+
+/** Follows a scan of a key's history from its end, and recognizes drafts. Only the last keystroke of a text is a conflict. */
+export class Drafts<Op, Value> {
+  readonly #rules: KeyRules<Op, Value>;
+  /** Most keys have no outdated write, so the later writes are indexed on demand. */
+  readonly #added: Write<Op>[] = [];
+  /** By device and field, the next edit. */
+  readonly #edits = new Map<string, Write<Op>>();
+
+  constructor(rules: KeyRules<Op, Value>) {
+    this.#rules = rules;
+  }
+
+  add(write: Write<Op>): void {
+    if (isDeviceClient(write.client)) this.#added.push(write);
+  }
+
+  /** True if the device had set each dropped field again before the write was accepted, and so before it knew of the loss. */
+  has(write: Write<Op>, { dropped }: Outdated<Op>): boolean {
+    const { editOf, outdatedOf } = this.#rules.machine;
+    for (const later of this.#added.splice(0)) {
+      for (const { path } of leavesOf(editOf(outdatedOf(later.operation)?.original ?? later.operation)))
+        this.#edits.set(nameField(later, path), later);
+    }
+
+    const isReplaced = (path: readonly string[]): boolean => {
+      const next = this.#edits.get(nameField(write, path));
+      if (next !== undefined && next.clientTime > write.clientTime && madeOf(next) < write.acceptTime) return true;
+      return path.length > 1 && isReplaced(path.slice(0, -1));
+    };
+    return dropped.length > 0 && dropped.every(({ path }) => isReplaced(path));
+  }
+}
+
+function nameField<Op>({ client }: Write<Op>, path: readonly string[]): string {
+  return `${deviceOfClient(client)}\n${pointerOf(path)}`;
+}
+
+/**
+ * For each outdated write of a history, the earlier one that it has lost to: the last edit of a dropped field, or else the
+ * last write that may have changed it. A write on an expired value or a forgotten delete has no winner.
+ */
+export function winnersOverOutdated<Op, Value>(
+  writes: readonly Write<Op>[],
+  { machine }: KeyRules<Op, Value>,
+): ReadonlyMap<Write<Op>, Write<Op> | undefined> {
+  const winners = new Map<Write<Op>, Write<Op> | undefined>();
+  /** By field, the last-made write on it or below it. Puts and deletes are on the empty path. */
+  const latest = new Map<string, Write<Op>>();
+  let latestOfAll: Write<Op> | undefined;
+  const laterOf = (a: Write<Op> | undefined, b: Write<Op>): Write<Op> => (a && madeOf(a) > madeOf(b) ? a : b);
+
+  for (const write of writes) {
+    const { operation } = write;
+    const outdated = machine.outdatedOf(operation);
+    if (outdated !== null) {
+      const pointers = outdated.dropped.flatMap(({ path }) => pointersTo(path));
+      const candidates = [...[...pointers, ''].map((it) => latest.get(it)), latestOfAll];
+      const winner = candidates.find((it) => it !== undefined && madeOf(it) > madeOf(write));
+      winners.set(write, winner);
+    }
+    if (outdated?.isVoid === true || machine.dismissed(operation) !== null) continue;
+
+    latestOfAll = laterOf(latestOfAll, write);
+    const edited = leavesOf(machine.editOf(operation)).flatMap(({ path }) => pointersTo(path));
+    for (const it of machine.isBlind(operation) ? [''] : edited) latest.set(it, laterOf(latest.get(it), write));
+  }
+  return winners;
+}
+
+/** The pointers of a field and of the fields that contain it, innermost first. */
+function pointersTo(path: readonly string[]): readonly string[] {
+  return path.map((_, up) => pointerOf(path.slice(0, path.length - up)));
+}

@@ -80,7 +80,7 @@ const ACTION_MEANINGS: Readonly<Record<Action['kind'], string>> = {
   sqlSee: 'reads the lists a, b, c, d and e',
   sqlTidy: 'changes how the database is stored, or compares it across members',
   deviceWrite:
-    'a tab writes a batch of put:KEY, delete:KEY, append:KEY and increment:KEY:N; its values are NAME, and a put is padded to BYTES',
+    'a tab writes a batch of put:KEY, delete:KEY, append:KEY, increment:KEY:N, merge:KEY:N (a patch of field N), setAdd:KEY:N and setRemove:KEY:N; its values are NAME, and a put is padded to BYTES',
   directWrite: 'the same, by an ordinary client of the replica',
   follow: '',
   unfollow: '',

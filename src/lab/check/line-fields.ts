@@ -199,7 +199,12 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       write: name,
       by: name,
       tab: optional(name),
-      parts: tuples('parts: [key, kind, value]', name, oneOf('put', 'delete', 'increment', 'append'), text),
+      parts: tuples(
+        'parts: [key, kind, value]',
+        name,
+        oneOf('put', 'delete', 'increment', 'append', 'merge', 'setAdd', 'setRemove'),
+        text,
+      ),
     },
   },
   deviceResult: { fields: { at: moment, write: name, outcome: oneOf('resolved', 'rejected') } },

@@ -1,7 +1,14 @@
 /* The lines of a history that concern devices. Their keys are apart from those of `write` and `read` lines. */
 
-/** One operation of a write. No two writes put or append the same value, or add the same amount to one key. */
-export type DevicePart = readonly [key: string, kind: 'put' | 'delete' | 'increment' | 'append', value: string];
+/**
+ * One operation of a write. No two writes put, append or merge the same value, or add the same amount to one key. A merge
+ * is a JSON merge patch of one field, and the value of a set change is its member.
+ */
+export type DevicePart = readonly [
+  key: string,
+  kind: 'put' | 'delete' | 'increment' | 'append' | 'merge' | 'setAdd' | 'setRemove',
+  value: string,
+];
 
 /** A write or batch begins: in a tab of a device, or at a replica if `tab` is absent. */
 export interface DeviceWriteEvent {
@@ -70,7 +77,7 @@ export interface DeviceStoreEvent {
   readonly at: number;
   readonly replica: string;
   readonly entries: readonly (readonly [key: string, value: string])[];
-  /** The losing puts that the replica lists; null if it may have dropped some, by their age or number. */
+  /** The losing puts and patches that the replica lists; null if it may have dropped some, by their age or number. */
   readonly conflicts: readonly (readonly [key: string, value: string])[] | null;
   /** The largest error of any replica's clock during the run, in milliseconds; null if the clocks are logical. */
   readonly clockErrorMs: number | null;

@@ -22,6 +22,8 @@ export interface DeviceExcuses {
   ofRepeat(write: RecordedWrite, key: string, count: number): Excuse | null;
   /** For a put whose key is absent, although it was made after all these deletes. */
   ofForgotten(write: RecordedWrite, key: string, deletes: readonly RecordedWrite[]): Excuse | null;
+  /** True if an `older` edit may take effect after a `newer` one, because a replica accepted it that may have lacked that. */
+  mayOvertake(older: RecordedWrite, newer: RecordedWrite): boolean;
 }
 
 /** The excuses of a complete history. Each rests on a recorded event that touched a stamp of the write. */
@@ -82,6 +84,14 @@ export class RecordedDeviceExcuses implements DeviceExcuses {
     return isDropped ? 'dropped-tombstone' : null;
   }
 
+  mayOvertake(older: RecordedWrite, newer: RecordedWrite): boolean {
+    const isApart = ({ origin: a }: Position, { origin: b }: Position): boolean =>
+      a.replica !== b.replica || a.incarnation !== b.incarnation;
+    return this.#stampsOf(older).some((own) =>
+      this.#stampsOf(newer).some((it) => own.time >= it.time && isApart(own, it)),
+    );
+  }
+
   /** True if a replica compacted `folded` for good while it lacked `late`. */
   #wasFoldedWithout(key: string, folded: Position, late: Position, at: number): boolean {
     const { header, incidents, bases } = this.#recording;
@@ -140,6 +150,10 @@ export class PresumedDeviceExcuses implements DeviceExcuses {
 
   ofForgotten(): Excuse | null {
     return this.#hasSmallLimits ? 'presumed' : null;
+  }
+
+  mayOvertake(): boolean {
+    return true;
   }
 
   #after(kinds: readonly LifeEvent['event'][], from = 0, to = Number.POSITIVE_INFINITY): Excuse | null {

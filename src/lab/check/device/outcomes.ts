@@ -1,5 +1,5 @@
 import type { Excuse, Findings } from '../report.js';
-import type { DeviceLifeEvent, DeviceStoreEvent } from './events.js';
+import type { DeviceLifeEvent, DevicePart, DeviceStoreEvent } from './events.js';
 import type { DeviceExcuses } from './excuses.js';
 import { type DeviceRecord, describeWrite, isUnder, type RecordedWrite } from './record.js';
 
@@ -16,6 +16,7 @@ export function checkOutcomes(record: DeviceRecord, excuses: DeviceExcuses, find
   for (const key of record.keys.keys()) {
     if (record.kindOf(key) === 'register') check.register(key, values.get(key));
     else if (record.kindOf(key) !== null) check.counted(key, values.get(key));
+    else check.edited(key, values.get(key));
   }
 }
 
@@ -74,7 +75,38 @@ class OutcomeCheck {
     }
   }
 
-  /** Checks a put that lost to writes whose authors cannot have seen it. */
+  /** Checks each field of a document, or each member of a set, like a register. */
+  edited(key: string, value: string | undefined): void {
+    const record = this.#record;
+    const parts = record.keys.get(key) ?? [];
+    if (!parts.every(([, part]) => part[1] === 'delete' || fieldOf(part) !== undefined)) return;
+
+    for (const field of new Set(parts.flatMap(([, part]) => fieldOf(part) ?? []))) {
+      const edits = parts.filter(([, part]) => (fieldOf(part) ?? field) === field);
+      for (const [write, part] of edits) {
+        const [, kind, text] = part;
+        // A device's delete also loses to later edits of other fields.
+        if (!this.#isOwed(write) || (kind === 'delete' && write.tab !== undefined)) continue;
+        const others = edits.map(([other]) => other).filter((other) => other !== write);
+        const stands = showsEdit(value ?? '', field, part);
+        if (others.every((it) => this.#isBefore(it, write) && !this.#excuses.mayOvertake(it, write)))
+          this.#checkLastEdit(write, stands, `${key} = ${value}`);
+        if (kind === 'merge' && !stands && !others.some((other) => mayKnow(record, other, write)))
+          this.#checkListed(write, key, text, this.#ofAbsence(write));
+      }
+    }
+  }
+
+  #checkLastEdit(write: RecordedWrite, stands: boolean, found: string): void {
+    // With small limits, a replica soon forgets when a field was set, or that a key was deleted.
+    if (this.#store.conflicts === null) return;
+    this.#findings.looked('device-later-wins');
+    if (stands) return;
+    const excuse = this.#ofAbsence(write);
+    this.#findings.judge('device-later-wins', excuse, () => `${found}, in spite of ${describeWrite(write)}`);
+  }
+
+  /** Checks a put or patch that lost to writes whose authors cannot have seen it. */
   #checkListed(write: RecordedWrite, key: string, put: string, excuse: Excuse | null): void {
     const [record, findings] = [this.#record, this.#findings];
     const { conflicts, replica } = this.#store;
@@ -119,14 +151,17 @@ class OutcomeCheck {
     return this.#record.reportsOf(write).every((kind) => kind === 'lost') && this.#holdersOf(write).length > 0;
   }
 
-  /** True for a put that was sent without permission, if its device reports a later put of that key as refused instead. */
+  /** True for a put or patch that was sent without permission, if its device reports a later one as refused instead. */
   #isRefusedDraft(write: RecordedWrite): boolean {
     const record = this.#record;
-    const isPut = ({ parts }: RecordedWrite): boolean => parts.length === 1 && parts[0]?.[1] === 'put';
-    if (!isPut(write) || allowedSends(write) === write.sends.length) return false;
+    const [part] = write.parts;
+    if (part === undefined || (part[1] !== 'put' && part[1] !== 'merge')) return false;
+    const isAlike = ({ parts }: RecordedWrite): boolean =>
+      parts.length === 1 && parts.every((it) => it[1] === part[1] && fieldOf(it) === fieldOf(part));
+    if (!isAlike(write) || allowedSends(write) === write.sends.length) return false;
     const continues = (later: RecordedWrite): boolean =>
-      isPut(later) && later.end >= write.at && this.#holdersOf(later).some((it) => record.held.get(it)?.has(write));
-    const others = record.keys.get(write.parts[0]?.[0] ?? '') ?? [];
+      isAlike(later) && later.end >= write.at && this.#holdersOf(later).some((it) => record.held.get(it)?.has(write));
+    const others = record.keys.get(part[0]) ?? [];
     return others.some(([later]) => continues(later) && record.reportsOf(later).includes('refused'));
   }
 
@@ -166,6 +201,17 @@ class OutcomeCheck {
     if (hasStepped || (steps.length > 0 && this.#record.wasCopied(by))) return Number.POSITIVE_INFINITY;
     return ofReplicas + (steps.length > 0 || ofReplicas > 0 ? ESTIMATE_ERROR_MS : 0);
   }
+}
+
+/** The field of a patch, or the member of a set change, in quotes; undefined for any other operation. */
+function fieldOf([, kind, value]: DevicePart): string | undefined {
+  if (kind === 'merge') return value.slice(1, value.indexOf(':'));
+  return kind === 'setAdd' || kind === 'setRemove' ? `"${value}"` : undefined;
+}
+
+/** True if the field or member is as the operation has left it. */
+function showsEdit(value: string, field: string, [, kind, text]: DevicePart): boolean {
+  return kind === 'merge' ? value.includes(text.slice(1, -1)) : value.includes(field) === (kind === 'setAdd');
 }
 
 /** The number of times that a connection with permission for the write carried it. */

@@ -1,4 +1,5 @@
 import { checkId, checkKey } from '../../../base/checks.js';
+import type { DevicePart } from '../../check/device/events.js';
 import { choice, flag, text, type UnionOf, whole, word } from '../script-forms.js';
 
 /** The keys that devices use in a simulation. The checks of devices judge them, and the other checks do not. */
@@ -6,8 +7,11 @@ export const DEVICE_KEYS = 'd/';
 /** The most tabs of a simulated device. */
 export const TABS_MAX = 3;
 
-/** One operation. A put or an append carries the name of its write, and an increment adds `by`. */
-export type PlannedPart = readonly [kind: 'put' | 'delete' | 'append' | 'increment', key: string, by?: number];
+/**
+ * One operation. A put, an append or a patch carries the name of its write. `by` is the amount of an increment, or numbers
+ * the field of a patch or the member of a set.
+ */
+export type PlannedPart = readonly [kind: DevicePart[1], key: string, by?: number];
 
 export const DEVICE = text('DEVICE', checkId);
 const REPLICA = text('REPLICA', checkId);
@@ -24,7 +28,7 @@ const PREFIXES = word<readonly string[]>(
 );
 const PARTS = word<readonly PlannedPart[]>(
   'PARTS',
-  `a comma-separated list of put:KEY, delete:KEY, append:KEY or increment:KEY:N, on distinct keys under ${DEVICE_KEYS}`,
+  `a comma-separated list of put:KEY, delete:KEY, append:KEY, increment:KEY:N, merge:KEY:N, setAdd:KEY:N or setRemove:KEY:N, on distinct keys under ${DEVICE_KEYS}`,
   partsIn,
   (parts) => parts.map((part) => part.join(':')).join(','),
 );
@@ -58,10 +62,11 @@ function isKey(key: string): boolean {
 function partsIn(written: string): readonly PlannedPart[] | undefined {
   const parts: PlannedPart[] = [];
   for (const part of written.split(',')) {
-    const [, kind, key = '', by] = /^(put|delete|append|increment):([^:]+)(?::(\d{1,15}))?$/.exec(part) ?? [];
-    const isValid = isKey(key) && (kind === 'increment') === (by !== undefined);
+    const [, kind = '', key = '', by] =
+      /^(put|delete|append|increment|merge|setAdd|setRemove):([^:]+)(?::(\d{1,15}))?$/.exec(part) ?? [];
+    const isValid = isKey(key) && ['put', 'delete', 'append'].includes(kind) === (by === undefined);
     if (!isValid || parts.some(([, other]) => other === key)) return undefined;
-    parts.push(by === undefined ? [kind as PlannedPart[0], key] : ['increment', key, Number(by)]);
+    parts.push(by === undefined ? [kind as PlannedPart[0], key] : [kind as PlannedPart[0], key, Number(by)]);
   }
   return parts;
 }

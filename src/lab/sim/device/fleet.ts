@@ -165,9 +165,9 @@ export class Fleet {
   }
 }
 
-/** The losing puts on the keys of devices that a replica lists. */
+/** The losing puts and patches on the keys of devices that a replica lists. */
 function losersAt(machine: SimMachine): readonly (readonly [string, string])[] {
   return conflictsAt(machine, DEVICE_KEYS).flatMap(({ key, operation }) =>
-    operation.kind === 'put' ? [[key, nameIn(operation.value)] as const] : [],
+    operation.kind === 'put' || operation.kind === 'merge' ? [[key, nameIn(operation.value)] as const] : [],
   );
 }

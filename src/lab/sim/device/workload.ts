@@ -5,6 +5,7 @@ import { type DeviceAction, type PlannedPart, TABS_MAX } from './actions.js';
 const PREFIXES = ['d/a/', 'd/b/', 'd/c/'];
 /** A counter or list takes this many writes. The amounts on a counter are powers of 4, so its value names its writes. */
 const WRITES_PER_KEY = 24;
+const EDITS_PER_KEY = 6;
 const HOUR_MS = 3_600_000;
 const YEAR_MS = 365 * 24 * HOUR_MS;
 
@@ -55,6 +56,7 @@ export function drawDeviceWorkload(parts: DeviceWorkloadParts): PlannedAction[] 
     for (let i = 0; i < count; i++) draw.fault(name);
   }
   if (random.below(2) === 0) for (const device of devices) draw.attachments(device);
+  draw.edits();
   return draw.actions;
 }
 
@@ -102,6 +104,25 @@ class DeviceDraw {
       if (this.#random.below(4) === 0) this.#add(at, { kind: 'directWrite', replica: this.#pick(ids), ...write });
       else this.#add(at, { kind: 'deviceWrite', device, tab: this.#tabOf(device), ...write });
       at += this.#random.below(this.#random.below(4) === 0 ? 10 : gapMs);
+    }
+  }
+
+  /** Patches and set changes. Only the last write of a field shows in the end, so each key is used for a short time. */
+  edits(): void {
+    const { devices, ids, durationMs, thinkMs } = this.#parts;
+    const gapMs = Math.ceil((8 * thinkMs) / devices.length);
+    for (let [at, count] = [200, 0]; at < durationMs; at += this.#random.below(gapMs), count++) {
+      const series = Math.floor(count / EDITS_PER_KEY);
+      const isSet = series % 2 === 1;
+      const key = `${PREFIXES[series % PREFIXES.length]}${isSet ? 's' : 'j'}${series}`;
+      const kind = this.#pick<PlannedPart[0]>(
+        isSet ? ['setAdd', 'setRemove'] : ['merge', 'merge', 'merge', 'merge', 'delete'],
+      );
+      const part: PlannedPart = kind === 'delete' ? [kind, key] : [kind, key, this.#random.below(2)];
+      const write = { name: `e${count}`, parts: [part], bytes: 0 };
+      const device = this.#pick(devices);
+      if (this.#random.below(3) === 0) this.#add(at, { kind: 'directWrite', replica: this.#pick(ids), ...write });
+      else this.#add(at, { kind: 'deviceWrite', device, tab: this.#tabOf(device), ...write });
     }
   }
 

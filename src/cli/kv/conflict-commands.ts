@@ -210,8 +210,10 @@ Restoring a write: a write that set a value becomes an unconditional put, with
 its time to live. A JSON merge patch is applied again. Any other operation, such
 as an increment or an add-to-list merge, is repeated, unless it is still in
 effect, as a "late" one is. If the write is neither in the log nor listed by
-"conflicts", the command fails with ERR_GONE. The conflict stays listed until
-"barista dismiss". Prints nothing, or a remark if the write has no effect.
+"conflicts", the command fails with ERR_GONE. The conflict of a repeated
+increment, append or merge is dismissed, so that it counts once. Any other stays
+listed until "barista dismiss". Prints nothing, or a remark if the write has no
+effect.
 
 Restoring a backup: of a directory or of several files, the latest complete
 backup is used. The whole file is verified first. Afterwards, start a replica

@@ -12,7 +12,7 @@ import { asSent, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { dismissal, dismissed, isPatch } from '../../kv/machine/kv-conflicts.js';
 import { isWholeValue } from '../../kv/machine/kv-restoring.js';
 import { decodeOperation, decodeValue, ttlOption } from './arguments.js';
-import type { Dismissal, History, HistoryOptions, PastBase, PastWrite, Stamp } from './calls.js';
+import type { Dismissal, History, HistoryOptions, PastBase, PastWrite, Stamp, Write } from './calls.js';
 import type { Tolerate } from './invalid-values.js';
 import { HISTORY_WRITES } from './limits.js';
 import { checkedStamp, readStamp } from './stamp.js';
@@ -100,6 +100,23 @@ export function dismissing(page: Page, key: string, stamp: Stamp): KvOperation {
   return dismissal(nameStamp(onlyWrite(page, key, stamp).stamp));
 }
 
+/** For each session, its restores in flight, by the name of the lost write. */
+const RESTORES = new WeakMap<object, Map<string, Promise<Write>>>();
+
+/** Starts a restore, or joins the same one in flight, so that a double click writes once. The views of a `session` share it. */
+export async function joinRestore(
+  session: object,
+  key: string,
+  stamp: Stamp,
+  start: () => Promise<Write>,
+): Promise<Write> {
+  const name = `${nameStamp(checkedStamp(stamp, 'restore takes the stamp of a write'))} ${String(key)}`;
+  const running = RESTORES.get(session) ?? new Map<string, Promise<Write>>();
+  const restore = running.get(name) ?? start().finally(() => running.delete(name));
+  RESTORES.set(session, running.set(name, restore));
+  return restore;
+}
+
 /** Returns the operation that restores the page's write. Throws ERR_OPTION if that would apply it twice. */
 export function restoring(page: Page, key: string, stamp: Stamp): KvOperation {
   const write = onlyWrite(page, key, stamp);
@@ -109,7 +126,7 @@ export function restoring(page: Page, key: string, stamp: Stamp): KvOperation {
   }
   const { operation, fate } = write;
   if ('late' in write) {
-    const message = `the ${operation.kind} ${nameStamp(stamp)} arrived late and was applied: restoring it would apply it twice`;
+    const message = `the ${operation.kind} ${nameStamp(stamp)} was applied late or restored before: restoring it would apply it twice`;
     throw new BaristaError('ERR_OPTION', message, { advice: 'Check the value of the key, and dismiss the conflict.' });
   }
   if (dismissed(operation) !== null) {

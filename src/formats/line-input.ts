@@ -1,5 +1,6 @@
 import { type AsyncCompleter, createInterface, type Interface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
+import type { ReadStream } from 'node:tty';
 import { ScriptBytes } from './script-bytes.js';
 import type { ScriptLine } from './script-source.js';
 
@@ -60,6 +61,20 @@ export class TerminalInput implements LineInput {
       this.#answer(null);
     });
     readline.on('SIGINT', () => (onInterrupt === undefined ? readline.close() : onInterrupt()));
+    readline.on('SIGTSTP', () => this.#suspend(input as Partial<ReadStream>));
+  }
+
+  /**
+   * Handles Ctrl-Z as a terminal does, by stopping the whole job. Readline would stop only this process, so that a parent
+   * such as npx keeps the terminal, and it would read no input after `fg`.
+   */
+  #suspend(input: Partial<ReadStream>): void {
+    if (input.setRawMode === undefined) return;
+    input.setRawMode(false);
+    // The call returns when the job continues.
+    process.kill(0, 'SIGTSTP');
+    input.setRawMode(true);
+    if (this.#waiting !== null) this.#readline.prompt(true);
   }
 
   /** The text of the line that is being typed. */

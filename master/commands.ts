@@ -33,6 +33,15 @@ function printGet(key: string, result: GetResult, output: Output): CommandResult
   return resultOfRead(result.kind);
 }
 
+/** An ID may contain a comma, so a list that is written with commas starts other replicas than its author meant. */
+function remarkOnLists(ids: readonly string[]): CommandResult {
+  const list = ids.find((id) => id.includes(','));
+  if (list === undefined) return 'ran';
+  return {
+    remarks: [`comma in an ID: ${quoted(list)} is one replica; separate IDs with spaces, as in joinServers a b c`],
+  };
+}
+
 const NEW_SERVER: Parameter = { name: 'SERVER', ids: 'none' };
 const NEW_CLIENT: Parameter = { name: 'CLIENT', ids: 'none' };
 const MS: Parameter = { name: 'MS', ids: 'none' };
@@ -59,7 +68,7 @@ export const COMMANDS: readonly Command[] = [
     pace: 'overlaps',
     async run(cluster, [server]) {
       await cluster.joinServer(server);
-      return 'ran';
+      return remarkOnLists([server]);
     },
   }),
   define({
@@ -75,7 +84,7 @@ export const COMMANDS: readonly Command[] = [
         joins.push(...(await Promise.allSettled(due.map((id) => cluster.joinServer(id)))));
       }
       for (const join of joins) if (join.status === 'rejected') throw join.reason;
-      return 'ran';
+      return remarkOnLists(ids);
     },
   }),
   define({

@@ -232,14 +232,15 @@ export class Runner {
   #start(number: number, command: Command, args: readonly string[]): void {
     this.#joining++;
     // A failure is caught immediately, but reported in line order.
-    const failure = command.run(this.#cluster, args, this.#output).then(
-      () => null,
+    const ending = command.run(this.#cluster, args, this.#output).then(
+      (result) => ({ result }),
       (thrown: unknown) => ({ thrown }),
     );
     this.#joins = this.#joins.then(async () => {
-      const failed = await failure;
+      const ended = await ending;
       this.#expectations.begin(number);
-      if (failed !== null) this.#fail(failed.thrown);
+      if ('thrown' in ended) this.#fail(ended.thrown);
+      else this.#note(number, ended.result);
     });
   }
 

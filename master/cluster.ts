@@ -56,7 +56,7 @@ export interface Cluster {
   joinClient(id: string, server: string, guarantees?: readonly Guarantee[]): Promise<void>;
   /** Starts a device linked to one replica. The calls for clients also take its ID. Resolves with remarks on its sync. */
   joinDevice(id: string, server: string, prefixes: readonly string[]): Promise<Remarks>;
-  readonly devices: Pick<ScriptedDevices, 'get' | 'sync' | 'delay' | 'catchUp'>;
+  readonly devices: Pick<ScriptedDevices, 'has' | 'get' | 'sync' | 'delay' | 'catchUp'>;
   /** Disconnects two replicas, or a client and a replica. Symmetric and idempotent. */
   breakConnection(a: string, b: string): Promise<Remarks>;
   createConnection(a: string, b: string): Promise<void>;
@@ -138,6 +138,8 @@ export interface ClusterOptions {
   readonly stability?: boolean;
   /** Milliseconds that a client waits for one replica before it tries the next. */
   readonly timeoutMs: number;
+  /** True if a replica process that is not paused gets PATIENCE_MS instead. */
+  readonly isPatient?: boolean;
   /** The port of the first replica; the others get the next ones. Null: the system picks the ports. */
   readonly basePort: number | null;
   /** The data directory, with a subdirectory for each run; null keeps data in memory. */

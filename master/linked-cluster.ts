@@ -3,6 +3,7 @@ import { checkId } from '../src/base/checks.js';
 import { BaristaError } from '../src/base/errors.js';
 import { type ClientId, compareIds, incarnationOf, type Origin, type ReplicaId } from '../src/base/ids.js';
 import { type Done, type Outcome, succeed } from '../src/base/outcome.js';
+import { isUnreachable } from '../src/base/retry/failures.js';
 import { Client } from '../src/client/client.js';
 import type { LogReply, PullOutcome, StabilizeReply, Status, StoreReply } from '../src/kv/core/messages/admin.js';
 import type { Conflict, ConflictsReply } from '../src/kv/core/messages/conflict.js';
@@ -32,6 +33,8 @@ const PULL_BUDGET_MS = 1_000;
 const PULL_TIMEOUT_MS = 5_000;
 /** A pull over a link that is too slow for it never ends. This many requests take 10 minutes. */
 const PULL_REQUESTS_MAX = 600;
+/** How often a pull from a slow peer is repeated. */
+const PULL_REPEATS_MAX = 60;
 /** The largest value that is pipelined. Many larger ones in flight would use too much memory. */
 const PIPELINED_BYTES_MAX = 16 * 1024;
 /**
@@ -595,16 +598,32 @@ export class LinkedCluster implements Cluster {
   async #pullFrom(replica: string, neighbours: readonly string[], compact: boolean): Promise<StabilizeReply> {
     const { admin } = this.#runningServer(replica).handle;
     const outcomes: PullOutcome[] = [];
+    let repeats = 0;
     for (let peers = neighbours as readonly ReplicaId[], left = PULL_REQUESTS_MAX; left > 0; left--) {
       const request = { peers, budgetMs: PULL_BUDGET_MS, compact };
       const reply: StabilizeReply = await this.#world.answer((done) => admin.stabilize(request, PULL_TIMEOUT_MS, done));
       const inFlight = reply.outcomes.filter(({ done, error }) => !done && error === null);
+      for (const outcome of repeats < PULL_REPEATS_MAX ? reply.outcomes : []) {
+        if (await this.#wasOnlySlow(outcome)) inFlight.push(outcome);
+      }
+      if (inFlight.some(({ error }) => error !== null)) repeats += 1;
       outcomes.push(...reply.outcomes.filter((outcome) => !inFlight.includes(outcome)));
       if (inFlight.length === 0) return { seen: reply.seen, outcomes };
       peers = inFlight.map(({ peer }) => peer);
     }
     const advice = 'Use a shorter --delay, or sync fewer writes at a time.';
     throw new BaristaError('ERR_TIMEOUT', `replica ${replica} did not finish its pull within 10 minutes`, { advice });
+  }
+
+  /** A replica soon gives up on a silent peer. If the master then gets a reply from that peer, the pull is worth repeating. */
+  async #wasOnlySlow({ peer, error }: PullOutcome): Promise<boolean> {
+    if (this.#world.isPatient !== true || error === null || !isUnreachable(error.code)) return false;
+    try {
+      await this.#status(peer);
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   /** Queries a server's current incarnation, since a retired replica takes the next one automatically. */

@@ -8,12 +8,13 @@ import { fileError } from '../src/base/file-error.js';
 import type { ReplicaId } from '../src/base/ids.js';
 import { type Done, promised } from '../src/base/outcome.js';
 import type { Channel, ChannelEvents, Dial } from '../src/device/protocol/messages.js';
-import { type SecureDialer, secureDialer } from '../src/net/secure-dialer.js';
+import { secureDialer } from '../src/net/secure-dialer.js';
 import { systemClock, systemTimers } from '../src/net/system.js';
 import { optionsOfReplica } from '../src/net/tls/folder.js';
-import { ReplicaConnection } from '../src/rpc/client.js';
+import type { ReplicaConnection } from '../src/rpc/client.js';
 import { checkedProcedures } from './checked-procedures.js';
 import type { ClusterOptions, ErrorSink } from './cluster.js';
+import { PatientConnection } from './patient-connection.js';
 import { ReplicaProcess } from './replica-process.js';
 import { Run } from './run.js';
 import type { Admin, DevicePlatform, ReplicaHandle, ScriptConnection, World } from './world.js';
@@ -31,16 +32,24 @@ export class ProcessWorld implements World {
   #dial: Dial | null = null;
 
   readonly keepsData: boolean;
+  readonly isPatient: boolean;
   readonly simulation = null;
+
+  /** A shell's `fg` continues every process of the job, including the replicas that the script has paused. */
+  readonly #keepPaused = (): void => {
+    for (const replica of this.#processes) replica.keepPaused();
+  };
 
   constructor(options: ClusterOptions, errors: ErrorSink) {
     const { dataDir, durable = false, basePort } = options;
     this.#options = options;
     this.#errors = errors;
+    this.isPatient = options.isPatient === true;
     this.keepsData = dataDir !== null || durable;
     const temporary = durable && dataDir === null ? temporaryDirectory() : null;
     this.#run = Run.open({ basePort, warn: (message) => errors.warn(message) });
     this.#dataDir = dataDir === null ? temporary : join(resolve(dataDir), this.#run.id);
+    process.on('SIGCONT', this.#keepPaused);
   }
 
   startReplica(id: ReplicaId, incarnation: number, onDeath: (error: BaristaError) => void): ReplicaHandle {
@@ -88,7 +97,10 @@ export class ProcessWorld implements World {
     // The master authenticates to a replica with that replica's own certificate.
     const secure = secureDialer(tls && optionsOfReplica(tls, id));
     const onClockSet = (offsetMs: number): void => void this.#clockOffsets.set(folder, offsetMs);
-    return new ProcessHandle(id, replica, secure, () => this.#dial as Dial, onClockSet);
+    const shouldWait = (): boolean => this.isPatient && !replica.isPaused;
+    const open = (address: Address): ReplicaConnection =>
+      new PatientConnection({ address, name: `server ${id}`, secure }, shouldWait);
+    return new ProcessHandle(replica, open, () => this.#dial as Dial, onClockSet);
   }
 
   async devicePlatform(): Promise<DevicePlatform> {
@@ -124,6 +136,7 @@ export class ProcessWorld implements World {
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    process.off('SIGCONT', this.#keepPaused);
     await Promise.all([...this.#processes].map((replica) => replica.kill()));
     await this.#run.close();
     const isTemporary = this.#options.dataDir === null;
@@ -141,26 +154,23 @@ function temporaryDirectory(): string {
 
 class ProcessHandle implements ReplicaHandle {
   readonly ready: Promise<Address>;
-  readonly #id: string;
   readonly #process: ReplicaProcess;
-  readonly #secure: SecureDialer | undefined;
+  readonly #open: (address: Address) => ReplicaConnection;
   readonly #dial: () => Dial;
   readonly #onClockSet: (offsetMs: number) => void;
   #address: Address | null = null;
   #admin: ReplicaConnection | null = null;
 
   constructor(
-    id: string,
     replica: ReplicaProcess,
-    secure: SecureDialer | undefined,
+    open: (address: Address) => ReplicaConnection,
     dial: () => Dial,
     onClockSet: (offsetMs: number) => void,
   ) {
     this.#onClockSet = onClockSet;
     this.#dial = dial;
-    this.#id = id;
     this.#process = replica;
-    this.#secure = secure;
+    this.#open = open;
     this.ready = replica.ready.then((address) => {
       this.#address = address;
       return address;
@@ -201,6 +211,6 @@ class ProcessHandle implements ReplicaHandle {
 
   #connect(): ReplicaConnection {
     if (this.#address === null) throw new RangeError('a replica is reached only once it is ready');
-    return new ReplicaConnection({ address: this.#address, name: `server ${this.#id}`, secure: this.#secure });
+    return this.#open(this.#address);
   }
 }

@@ -9,24 +9,16 @@ import { CLOCK_SET, clockRequest } from '../src/net/clock-control.js';
 import type { TlsOptions } from '../src/net/tls/options.js';
 import { type Announcement, readAnnouncement } from './announcement.js';
 import { childEnvironment } from './child-environment.js';
+import { PATIENCE_MS } from './patience.js';
 import { argumentsOf } from './replica-arguments.js';
 import { type LogSink, ReplicaLog } from './replica-log.js';
 import type { Run } from './run.js';
-
-/** Milliseconds within which a replica must report that it is listening. A machine may start fifty concurrently. */
-const START_LIMIT_MS = 30_000;
-
-/** Milliseconds within which a process must stop after SIGSTOP. It may be in the middle of a slow disk access. */
-const STOP_LIMIT_MS = 10_000;
 
 /**
  * Milliseconds that a process may take to exit after reporting a failure, so that its last log lines and exit status
  * can be reported.
  */
 const FAILED_EXIT_LIMIT_MS = 1_000;
-
-/** Milliseconds within which a replica must confirm a change of its clock. */
-const CLOCK_LIMIT_MS = 10_000;
 
 /** True if scripts/bundle.mjs has bundled the command line into a few files. */
 declare const IS_BUNDLED: true | undefined;
@@ -105,6 +97,7 @@ export class ReplicaProcess {
   readonly #log: ReplicaLog;
   #listening = false;
   #killed = false;
+  #isPaused = false;
   #exit: ReplicaExit | null = null;
   #onClockSet: (() => void) | null = null;
 
@@ -130,6 +123,10 @@ export class ReplicaProcess {
     return new ReplicaProcess(spec);
   }
 
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
   /** Kills the replica, paused or not, and resolves when it has exited. Idempotent. */
   async kill(): Promise<void> {
     // `kill` returns false if the process has already exited.
@@ -141,8 +138,10 @@ export class ReplicaProcess {
   async pause(): Promise<void> {
     if (this.pid === undefined || this.#exit !== null) throw this.#exitedError();
     await this.#spec.run.secure(this.pid);
+    this.#isPaused = true;
     this.#process.kill('SIGSTOP');
-    const limit = Date.now() + STOP_LIMIT_MS;
+    // A process that is in the middle of a slow disk access stops only after it.
+    const limit = Date.now() + PATIENCE_MS;
     while (!isStopped(this.pid)) {
       if (this.#exit !== null) throw this.#exitedError();
       if (Date.now() > limit) throw new BaristaError('ERR_TIMEOUT', `replica ${this.id} did not stop`);
@@ -153,7 +152,13 @@ export class ReplicaProcess {
   /** Continues a paused process. Idempotent. */
   resume(): void {
     if (this.#exit !== null) throw this.#exitedError();
+    this.#isPaused = false;
     this.#process.kill('SIGCONT');
+  }
+
+  /** Stops a paused process again, after a signal from elsewhere has continued it. */
+  keepPaused(): void {
+    if (this.#isPaused) this.#process.kill('SIGSTOP');
   }
 
   /** Makes the replica's clock wrong by this many milliseconds. Resolves when it has confirmed that. */
@@ -162,7 +167,7 @@ export class ReplicaProcess {
       this.#onClockSet = () => resolve('confirmed');
     });
     this.#process.stdin.write(clockRequest(offsetMs));
-    const end = await Promise.race([confirmed, this.exited, delay(CLOCK_LIMIT_MS, 'late', { ref: false })]);
+    const end = await Promise.race([confirmed, this.exited, delay(PATIENCE_MS, 'late', { ref: false })]);
     if (end === 'late') throw new BaristaError('ERR_TIMEOUT', `replica ${this.id} did not set its clock`);
     if (end !== 'confirmed') throw this.#exitedError();
   }
@@ -184,7 +189,7 @@ export class ReplicaProcess {
   }
 
   async #awaitReady(): Promise<Address> {
-    const limitMs = this.#spec.startLimitMs ?? START_LIMIT_MS;
+    const limitMs = this.#spec.startLimitMs ?? PATIENCE_MS;
     const timeout = new AbortController();
     const announcement = await Promise.race([
       readAnnouncement(this.#process.stdout, (text) => this.#printed(text)),

@@ -1,5 +1,6 @@
 import { BaristaError } from '../src/base/errors.js';
 import { compareIds } from '../src/base/ids.js';
+import { PATIENCE_MS } from './patience.js';
 import type { Remarks } from './results.js';
 import type { ScriptedDevice } from './scripted-device.js';
 import type { ReplicaHandle, World } from './world.js';
@@ -72,6 +73,10 @@ export class ScriptedDevices {
     if (this.#delayed.has(id)) return undefined;
     const remarks: string[] = [];
     for (const server of this.#reachable(id)) {
+      // A device gives up on a silent replica sooner than the master does, so the master waits for it first.
+      if (this.#world.isPatient === true) {
+        await this.#world.answer((done) => server.handle.admin.status(PATIENCE_MS, done)).catch(() => undefined);
+      }
       const error = await this.get(id).sync(server.handle);
       if (error === null) return undefined;
       remarks.push(`device ${id} cannot sync with server ${server.id}: ${error.code}`);

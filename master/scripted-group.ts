@@ -9,6 +9,7 @@ import type { WatchedEvent } from '../src/group/host/events.js';
 import type { Space } from '../src/group/machine/group-codec.js';
 import { type NodeChange, pathError } from '../src/group/machine/nodes.js';
 import { isBehind, type Position } from '../src/group/raft/entry.js';
+import { PATIENCE_MS } from './patience.js';
 import type { Admin, GroupCaller, ScriptConnection, World } from './world.js';
 
 /** Milliseconds that connected members may take to converge on a leader. */
@@ -227,7 +228,8 @@ export class ScriptedGroup {
     const due = this.#unacknowledged.filter(({ admin }) => servers.some((server) => server.admin === admin));
     this.#unacknowledged = this.#unacknowledged.filter((late) => !due.includes(late));
     for (const { admin, command } of due) {
-      const again = { ...command, budgetMs: this.#timeoutMs };
+      const { id } = servers.find((server) => server.admin === admin) as RunningServer;
+      const again = this.#budgeted(id, { ...command, budgetMs: this.#timeoutMs });
       await this.#ask(admin, 'agree', again, this.#timeoutMs + ROUND_MS).catch(() => undefined);
     }
     return due.length > 0;
@@ -344,15 +346,24 @@ export class ScriptedGroup {
     while (step.kind === 'send') {
       const [id, connection] = step.to;
       const timeoutMs = running.has(id) ? this.#timeoutMs + ROUND_MS : Math.min(REFUSED_MS, this.#timeoutMs);
-      const outcome = await this.#ask(connection, name, request, timeoutMs).then(succeed, (thrown) =>
-        fail<Reply>(toBaristaError(thrown)),
-      );
+      const outcome = await this.#ask(
+        connection,
+        name,
+        running.has(id) ? this.#budgeted(id, request) : request,
+        timeoutMs,
+      ).then(succeed, (thrown) => fail<Reply>(toBaristaError(thrown)));
       if (!outcome.ok && outcome.error.code === 'ERR_TIMEOUT') onTimeout(id);
       step = failover.after(retry.received(outcome), UNTIMED);
     }
     if (step.kind !== 'reply') throw step.kind === 'fail' ? step.error : (failover.lastError ?? unlinked(client));
     if ('refusal' in step.reply) throw step.reply.refusal;
     return step.reply.reply;
+  }
+
+  /** A member that reaches the settled leader can fail a request only by being slow, so it gets all the time there is. */
+  #budgeted<Request>(id: string, request: Request): Request {
+    const isLed = this.#leader !== null && this.#members.includes(id) && this.#canReach(id, this.#leader);
+    return isLed && this.#world.isPatient === true ? { ...request, budgetMs: PATIENCE_MS - ROUND_MS } : request;
   }
 
   #ask<Name extends GroupCallName>(

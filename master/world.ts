@@ -51,6 +51,8 @@ export interface ReplicaHandle {
 export interface World {
   /** True if a replica's data survives a restart. */
   readonly keepsData: boolean;
+  /** True if each call to a replica that is not paused waits for PATIENCE_MS, whatever its own timeout. */
+  readonly isPatient?: boolean;
   /** The simulation; null if time is not virtual. */
   readonly simulation: Simulation | null;
   /**

@@ -146,6 +146,27 @@ describe('a master', () => {
     await untilGone([second]);
   });
 
+  test.each([
+    ['a read', '1', [], ['get c k']],
+    ['a write', '1', ['createConnection c 2'], ['put c k w', 'put c k v', 'printStore 1']],
+    ['the source of a pull', '1', [], ['sync 1 2', 'printStore 2']],
+    ['stabilize', '2', [], ['stabilize', 'printStore 2']],
+    ["a group's leader", '2', ['initGroup 2 1'], ['putAgreed c k v', 'getAgreed c k']],
+    ['a device', '1', ['joinDevice d 1 j'], ['follow d k', 'get d k']],
+  ])('by default, a stalled replica does not change the output: %s', async (_, id, before, commands) => {
+    const { master, lines } = startMaster('--web');
+    say(master, 'joinServers 1 2', 'joinClient c 1', ...before, 'put c k v', 'get c k');
+    await nextLine(lines);
+    const stalled = replicaOf(master, id);
+    process.kill(stalled, 'SIGSTOP');
+    say(master, ...commands);
+    await delay(5_500);
+    process.kill(stalled, 'SIGCONT');
+    expect(await nextLine(lines)).toBe('k:v');
+    master.stdin.end();
+    expect(await master).toMatchObject({ exitCode: 0, stderr: expect.not.stringMatching(/^line /m) });
+  });
+
   test('gives out ports from the base port, and names the one that is taken', async () => {
     const foreign = createServer().listen(0, '127.0.0.1');
     await once(foreign, 'listening');

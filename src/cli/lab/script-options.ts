@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { Command, CommanderError, Option } from 'commander';
 import type { ClusterOptions } from '../../../master/cluster.js';
 import type { WorldName } from '../../../master/open-cluster.js';
+import { PAUSED_TIMEOUT_MS } from '../../../master/patience.js';
 import { BaristaError } from '../../base/errors.js';
 import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee } from '../../kv/core/sessions/session.js';
 import {
@@ -39,7 +40,7 @@ interface Flags {
   readonly guarantees: readonly Guarantee[];
   readonly durable?: true;
   readonly procedures: readonly string[];
-  readonly timeout: number;
+  readonly timeout?: number;
   readonly web?: true;
   readonly delay?: number;
   readonly seed?: number;
@@ -102,10 +103,10 @@ export function addScriptOptions(command: Command): readonly string[] {
     )
     .option('--durable', 'store replica data in a temporary directory, so that restartServer works')
     .addOption(proceduresOption())
-    .addOption(
-      new Option('--timeout <duration>', 'how long a client waits for one replica')
-        .argParser(duration)
-        .default(2000, '2s'),
+    .option(
+      '--timeout <duration>',
+      'how long a client waits for one replica (default: 2s if the script has paused it, otherwise 2m)',
+      duration,
     )
     .option('--web', 'let replica processes serve devices (default: if the script file has joinDevice)')
     .option('--delay <duration>', 'give each link between simulated replicas a random delay, up to this', duration)
@@ -163,7 +164,8 @@ export function settingsOf(words: readonly string[], host: HostSettings): RunSet
       guarantees: flags.guarantees,
       maxDriftMs: flags.maxDrift === 'off' ? null : flags.maxDrift,
       antiEntropyMs: flags.antiEntropy === 'off' ? null : flags.antiEntropy,
-      timeoutMs: flags.timeout,
+      timeoutMs: flags.timeout ?? PAUSED_TIMEOUT_MS,
+      ...(flags.timeout === undefined && { isPatient: true }),
       basePort,
       dataDir,
       procedureFiles: [...new Set(flags.procedures)],

@@ -129,7 +129,8 @@ class CausalCheck {
       this.#findings.looked('causal');
       if (!this.#isOlder(read, last)) continue;
       const excuse = this.#excuses.ofStale(last.stampedWrites, read);
-      this.#findings.judge('causal', excuse, () => `${describeRead(read)}: in its past is ${describeOperation(last)}`);
+      const message = (): string => `${describeRead(read)}: in its past is ${describeOperation(last)}`;
+      this.#findings.judge('causal', excuse, message, { step: read, needed: last.stampedWrites[0] });
     }
   }
 

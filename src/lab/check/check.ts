@@ -1,3 +1,4 @@
+import { Anomalies } from './anomalies.js';
 import { checkAtMostOnce } from './at-most-once.js';
 import { checkAtomicity } from './atomicity.js';
 import { checkCausal } from './causal.js';
@@ -20,6 +21,7 @@ import { RecordedExcuses } from './recorded-excuses.js';
 import { Recording } from './recording.js';
 import { findRemovals } from './removals.js';
 import { type CheckReport, Findings } from './report.js';
+import type { ScriptReport } from './script-report.js';
 import { checkStore } from './store.js';
 import { checkTransactions } from './transactions/check.js';
 import { checkVectors } from './vectors.js';
@@ -34,28 +36,35 @@ const NONE: Merges = () => undefined;
  *
  * A correct history has no violations. Where the history has too little information, nothing is reported.
  */
-export function checkHistory({ header, events }: History, merges: Merges = NONE): CheckReport {
+export function checkHistory({ header, events }: History, merges: Merges = NONE): Verdict {
   const checker = new HistoryChecker(header, merges);
   for (const event of events) checker.take(event);
   return checker.report();
 }
 
+/** `script` is set for the history of a script. */
+export type Verdict = CheckReport & { readonly script?: ScriptReport };
+
 /** Checks a history that arrives event by event. */
 export class HistoryChecker {
   readonly #findings = new Findings();
   readonly #recording: Recording;
+  /** Null unless the history is that of a script. */
+  readonly #anomalies: Anomalies | null;
 
   /** `merges` looks up merge procedures. Values that depend on an unknown one are not checked. */
   constructor(header: Header, merges: Merges = NONE) {
     this.#recording = new Recording(header, this.#findings, merges);
+    this.#anomalies = header.script ? new Anomalies(this.#recording, this.#findings) : null;
   }
 
   take(event: HistoryEvent): void {
     this.#recording.take(event);
+    this.#anomalies?.take(event);
   }
 
   /** Runs all checks. Call it once, after the last event. */
-  report(): CheckReport {
+  report(): Verdict {
     const findings = this.#findings;
     const recording = this.#recording;
     recording.end();
@@ -89,6 +98,15 @@ export class HistoryChecker {
       .filter(({ hasSession, steps }) => !hasSession && steps.length > 0)
       .map(({ id }) => id);
     const counts = { reads, writes, states: states.length };
-    return { ok, ...counts, checks, violations: findings.violations, excuses: findings.excuses, withoutSession };
+    const named = this.#anomalies === null ? {} : { script: this.#anomalies.report(stamps, excuses) };
+    return {
+      ok,
+      ...counts,
+      ...named,
+      checks,
+      violations: findings.violations,
+      excuses: findings.excuses,
+      withoutSession,
+    };
   }
 }

@@ -20,6 +20,8 @@ export type Reading = readonly [least: number, most: number];
 export interface Header {
   readonly type: 'history';
   readonly version: 1;
+  /** Set if it is the history of a script's clients. Its anomalies are then named by their lines. */
+  readonly script?: true;
   /** Set if the observer saw inside the replicas, and recorded every `InnerEvent`. */
   readonly complete?: true;
   /** Set if a complete history also has each `FoldEvent` and `DropEvent`. Release 0.3.0 did not record them. */
@@ -56,6 +58,8 @@ interface OperationEvent {
   readonly replica: string | null;
   /** The error code, if `outcome` is `failed` or `unknown`. */
   readonly code?: string;
+  /** The line of the script that made the request. */
+  readonly line?: number;
 }
 
 /** A read-modify-write operation. */
@@ -83,6 +87,8 @@ export interface WriteEvent extends OperationEvent {
   readonly outcome: 'accepted' | 'missing' | 'failed' | 'unknown';
   /** Set if it was accepted. */
   readonly stamp?: Stamp;
+  /** A vector that the accepting replica claimed at or after the acceptance, if known. */
+  readonly seen?: Vector;
   /**
    * Set if the client retried the write, at any replica, after an attempt without a reply. Several replicas may then
    * have accepted it, each under its own stamp.
@@ -114,6 +120,8 @@ export interface ReadEvent extends OperationEvent {
    * writes, since its claims have gaps then.
    */
   readonly seen?: Vector;
+  /** For each origin, the last write that the result depends on, if the replica reported that. */
+  readonly basis?: Vector;
   /** Successive reads of one client with the same number form one multi-key read, from one state. */
   readonly together?: number;
 }
@@ -304,7 +312,15 @@ export type InnerEvent =
   | ForkEvent
   | SkipEvent;
 
+/** A command of a script that the history omits, or shows only in part. */
+export interface UnjudgedEvent {
+  readonly type: 'unjudged';
+  readonly line: number;
+  readonly why: string;
+}
+
 export type HistoryEvent =
+  | UnjudgedEvent
   | InnerEvent
   | SessionEvent
   | WriteEvent

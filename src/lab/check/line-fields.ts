@@ -26,6 +26,7 @@ export type LineType =
   | 'read'
   | 'state'
   | 'life'
+  | 'unjudged'
   | 'groupChange'
   | 'groupRead'
   | 'transaction'
@@ -51,7 +52,14 @@ const ofGroup = {
   end: orNull(moment),
   index: optional(time),
 };
-const operation = { client: name, key: name, begin: moment, end: orNull(moment), replica: orNull(name) };
+const operation = {
+  client: name,
+  key: name,
+  begin: moment,
+  end: orNull(moment),
+  replica: orNull(name),
+  line: optional(time),
+};
 const code = optional(name);
 const texts = listOf(text.is, 'texts');
 const entries = tuples('entries: [key, value]', name, text);
@@ -61,6 +69,7 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
   history: {
     fields: {
       version: { is: (value) => value === 1, what: '1' },
+      script: marked,
       complete: marked,
       bases: marked,
       dated: marked,
@@ -88,6 +97,7 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       stamp: optional(stamp),
       code,
       repeated: marked,
+      seen: optional(vector),
       part: marked,
     },
     rule: (line) =>
@@ -106,6 +116,7 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       asOf: reading,
       seen: optional(vector),
       code,
+      basis: optional(vector),
       together: optional(time),
     },
     rule: (line) => {
@@ -141,6 +152,7 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       disk: optional(name),
     },
   },
+  unjudged: { fields: { line: time, why: name } },
   accept: { fields: { at: moment, stamp, writes: listOf(isLogged, 'writes'), write: optional(name) } },
   compaction: { fields: { at: moment, replica: name, base: time, stable: time, seen: vector } },
   fold: { fields: { at: moment, replica: name, key: name, compacted: vector, trail: optional(stamp) } },

@@ -65,6 +65,8 @@ export interface WriteStep {
   readonly isFirst: boolean;
   /** The stamp that acknowledged this attempt; null if it was not accepted. */
   readonly accepted: StampedWrite | null;
+  /** A vector of the replica that accepted it; null if unknown. */
+  readonly seen: Claims | null;
   readonly begin: number;
   readonly end: number | null;
   readonly replica: string | null;
@@ -80,6 +82,8 @@ export interface ReadStep {
   readonly outcome: 'found' | 'absent';
   /** The write that was read; null if the key was absent. */
   readonly found: StampedWrite | null;
+  /** The writes on the key that the result depends on, as far as the history names them. */
+  readonly basis: readonly StampedWrite[];
   /** The value that was found. */
   readonly value: string | null;
   /** The accept time at which the value expires. If the key was absent: the expiry that the replica reported. */

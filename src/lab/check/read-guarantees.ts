@@ -2,7 +2,7 @@ import { describeOperation, describeRead, describeWrite } from './describe.js';
 import type { Excuses } from './excuses.js';
 import { momentOf } from './expiry.js';
 import type { GuaranteeName } from './history.js';
-import type { Client, Operation, ReadStep } from './operation.js';
+import type { Client, Operation, Origin, ReadStep } from './operation.js';
 import { covers, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
@@ -28,6 +28,8 @@ interface Needs {
   /** The latest removal that the session has read, unless it has read a put since. */
   removal: Removal | null;
   isRemovalReplaced: boolean;
+  /** For each origin, the last write that the session's reads depended on. A sum, for example, has several. */
+  readonly basis: Map<Origin, StampedWrite>;
 }
 
 /**
@@ -99,11 +101,16 @@ class SessionCheck {
     if (!this.#asks('read-your-writes')) return;
     needs.isFoundReplaced = true;
     needs.isRemovalReplaced = true;
+    needs.basis.clear();
   }
 
   #read(read: ReadStep): void {
     const { key, found, expires } = read;
     const needs = this.#needsOf(key);
+    if (found !== null && read.basis.length === 0) needs.basis.clear();
+    for (const write of read.basis)
+      needs.basis.set(write.origin, this.#later(needs.basis.get(write.origin) ?? null, write));
+
     if (found === null) {
       this.#expired = Math.max(this.#expired, expires ?? 0);
       const removal = this.#removals.get(read);
@@ -131,6 +138,7 @@ class SessionCheck {
   #check(read: ReadStep): void {
     this.#checkGone(read);
     this.#checkRemoved(read);
+    this.#checkBasis(read);
     const { own, changes, found, sure, isOwnReplaced, isFoundReplaced } = this.#needsOf(read.key);
     if (this.#asks('read-your-writes')) for (const change of changes) this.#checkHeld(read, change);
     if (own !== null && this.#asks('read-your-writes')) {
@@ -138,7 +146,10 @@ class SessionCheck {
       if (this.#isOlderThan(read, own)) {
         const wrote = `its client had written ${describeOperation(own)}`;
         const excuse = this.#excuses.ofStale(own.stampedWrites, read);
-        this.#findings.judge('read-your-writes', excuse, () => `${describeRead(read)}: ${wrote}`);
+        this.#findings.judge('read-your-writes', excuse, () => `${describeRead(read)}: ${wrote}`, {
+          step: read,
+          needed: own.stampedWrites[0],
+        });
       }
       if (!isOwnReplaced) this.#checkHeld(read, own);
     }
@@ -148,8 +159,10 @@ class SessionCheck {
     if (sure !== null && !isChange(sure) && this.#isOlderThanRead(read, sure)) {
       // A session that has overwritten what it read depends on its own write instead.
       const needed = [...stampsOf(sure), ...(isFoundReplaced && own !== null ? own.stampedWrites : [])];
-      this.#findings.judge('monotonic-reads', this.#excuses.ofStale(needed, read), () => {
-        return `${describeRead(read)}: its client had read ${describeWrite(sure)}`;
+      const message = (): string => `${describeRead(read)}: its client had read ${describeWrite(sure)}`;
+      this.#findings.judge('monotonic-reads', this.#excuses.ofStale(needed, read), message, {
+        step: read,
+        needed: sure,
       });
     }
     if (read.seen === null || isFoundReplaced) return;
@@ -172,9 +185,22 @@ class SessionCheck {
     const isEarly = this.#isDated && this.#expired > read.asOf[0] + HONOURED;
     // That touches only the values that expire between the two times.
     const isTouched = isEarly && expires > read.asOf[0];
-    this.#findings.judge('monotonic-reads', isTouched ? 'hidden-early' : null, () => {
-      return `${describeRead(read)}, which expired at ${expires}: its client had already observed an expiry at ${this.#expired}`;
+    const message = (): string =>
+      `${describeRead(read)}, which expired at ${expires}: its client had already observed an expiry at ${this.#expired}`;
+    this.#findings.judge('monotonic-reads', isTouched ? 'hidden-early' : null, message, {
+      step: read,
+      needed: undefined,
     });
+  }
+
+  #checkBasis(read: ReadStep): void {
+    if (read.seen === null || !this.#asks('monotonic-reads')) return;
+    for (const write of this.#needsOf(read.key).basis.values()) {
+      this.#findings.looked('monotonic-reads-set');
+      this.#checkCovered('monotonic-reads-set', read, stampsOf(write), () => {
+        return `${describeRead(read)}: the replica does not claim ${describeWrite(write)}, whose effect its client had read`;
+      });
+    }
   }
 
   /** Checks that after a client has read that a key was deleted, it is shown no value from before that delete. */
@@ -189,7 +215,10 @@ class SessionCheck {
       const needed = [...possible, ...(isRemovalReplaced && own !== null ? own.stampedWrites : [])];
       const excuse =
         this.#excuses.ofStale(needed, read) ?? this.#excuses.ofOutliving(found, earliest.operation as Operation);
-      this.#findings.judge('monotonic-reads', excuse, () => `${describeRead(read)}: ${knew()}`);
+      this.#findings.judge('monotonic-reads', excuse, () => `${describeRead(read)}: ${knew()}`, {
+        step: read,
+        needed: earliest,
+      });
     }
     if (seen === null || isRemovalReplaced || possible.length > 1) return;
     this.#findings.looked('monotonic-reads-set');
@@ -219,7 +248,7 @@ class SessionCheck {
   #checkCovered(check: CheckName, read: ReadStep, stamps: readonly StampedWrite[], message: () => string): void {
     if (stamps.some((stamped) => covers(read.seen ?? [], stamped))) return;
     const excuse = stamps.map((stamped) => this.#excuses.ofUncovered(stamped, read)).find((it) => it !== null);
-    this.#findings.judge(check, excuse ?? null, message);
+    this.#findings.judge(check, excuse ?? null, message, { step: read, needed: stamps[0] });
   }
 
   #asks(guarantee: GuaranteeName): boolean {
@@ -238,6 +267,7 @@ class SessionCheck {
         isFoundReplaced: false,
         removal: null,
         isRemovalReplaced: false,
+        basis: new Map(),
       };
       this.#needs.set(key, needs);
     }

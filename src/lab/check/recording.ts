@@ -38,7 +38,7 @@ import type { TransactionEvent } from './transactions/events.js';
 /** The reading of a clock that the observer could not read. */
 const ANY_TIME: Reading = [0, Number.POSITIVE_INFINITY];
 
-const NO_COPIES: readonly StampedWrite[] = [];
+const NO_WRITES: readonly StampedWrite[] = [];
 
 /** All operations and stamped writes on one key. */
 export interface KeyRecord {
@@ -146,6 +146,7 @@ export class Recording {
         this.bases.take(event);
         break;
       case 'skip':
+      case 'unjudged':
         break;
       case 'revert':
         this.origins.revert(event.last);
@@ -209,7 +210,8 @@ export class Recording {
       operation.acceptedAt = Math.min(operation.acceptedAt, end ?? begin);
       this.#noteKnown(client, accepted);
     }
-    client.steps.push({ kind: 'write', operation, isFirst, accepted, begin, end, replica });
+    const seen = event.seen === undefined ? null : this.origins.claims(event.seen);
+    client.steps.push({ kind: 'write', operation, isFirst, accepted, seen, begin, end, replica });
   }
 
   #takeRead(event: ReadEvent): void {
@@ -230,6 +232,7 @@ export class Recording {
       replica,
       outcome,
       found: stamped,
+      basis: event.basis?.flatMap((stamp) => this.#known(stamp, key) ?? []) ?? NO_WRITES,
       value,
       expires,
       asOf,
@@ -238,6 +241,13 @@ export class Recording {
     });
     this.#key(key);
     if (stamped !== null) this.#noteKnown(client, stamped);
+  }
+
+  #known(stamp: Stamp, key: string): StampedWrite | undefined {
+    return this.origins
+      .writesOf(this.origins.issuerOf(stamp))
+      .get(stamp[0])
+      ?.find((it) => it.key === key);
   }
 
   #takeState(event: StateEvent): void {
@@ -441,7 +451,7 @@ export class Recording {
         other: null,
         operation: null,
         candidates: [],
-        copies: NO_COPIES,
+        copies: NO_WRITES,
       };
       stampedWrites.set(time, [...same, stamped]);
       this.#key(key).stampedWrites.push(stamped);

@@ -1,3 +1,5 @@
+import type { StampedWrite, Step } from './operation.js';
+
 /** Every check, in the order of a report. docs/internals/testing/checks.md says what each one verifies. */
 export const CHECKS = [
   'operations',
@@ -62,6 +64,12 @@ export interface Violation {
   readonly message: string;
 }
 
+/** The operation that breaks a session guarantee, and the write that it misses, if the history shows that. */
+export interface Evidence {
+  readonly step: Step;
+  readonly needed: StampedWrite | undefined;
+}
+
 export interface CheckSummary {
   readonly check: CheckName;
   /** The number of operations, pairs or states that were checked. If it is 0, the check proves nothing. */
@@ -97,19 +105,23 @@ export class Findings {
   readonly #violations: Violation[] = [];
   readonly excuses: Partial<Record<Excuse, number>> = {};
 
+  /** Receives each violation that has evidence, even beyond `VIOLATIONS_KEPT`. */
+  onEvidence: ((check: CheckName, evidence: Evidence) => void) | null = null;
+
   looked(check: CheckName, count = 1): void {
     this.#checked.set(check, (this.#checked.get(check) ?? 0) + count);
   }
 
-  violated(check: CheckName, message: () => string): void {
+  violated(check: CheckName, message: () => string, evidence?: Evidence): void {
+    if (evidence !== undefined) this.onEvidence?.(check, evidence);
     const found = (this.#found.get(check) ?? 0) + 1;
     this.#found.set(check, found);
     if (found <= VIOLATIONS_KEPT) this.#violations.push({ check, message: message() });
   }
 
   /** Counts a case as excused, or as a violation if it has no excuse. */
-  judge(check: CheckName, excuse: Excuse | null, message: () => string): void {
-    if (excuse === null) this.violated(check, message);
+  judge(check: CheckName, excuse: Excuse | null, message: () => string, evidence?: Evidence): void {
+    if (excuse === null) this.violated(check, message, evidence);
     else this.excused(check, excuse);
   }
 

@@ -9,6 +9,7 @@ import {
   type Operation,
   type StampedWrite,
   type WriteOrder,
+  type WriteStep,
 } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
@@ -54,7 +55,7 @@ function checkGuarantee(
 ): void {
   const needs = new Map<number, Map<number, Need[]>>();
   const sessions = [...recording.clients.values()].filter(({ guarantees }) => guarantees.has(guarantee));
-  for (const client of sessions) collect(client, guarantee, stamps, removals, findings, needs);
+  for (const client of sessions) collect(client, guarantee, stamps, removals, excuses, findings, needs);
   for (const byNeeded of needs.values()) for (const list of byNeeded.values()) keepHighest(list);
   const check: CheckName = `${guarantee}-set`;
   for (const state of recording.states) {
@@ -84,6 +85,7 @@ function collect(
   guarantee: WriteGuarantee,
   stamps: PossibleStamps,
   removals: Removals,
+  excuses: Excuses,
   findings: Findings,
   needs: Map<number, Map<number, Need[]>>,
 ): void {
@@ -113,11 +115,13 @@ function collect(
       const removal = removals.get(step);
       if (shown !== null) learnt.push(shown);
       else if (removal !== undefined) follow(removal.earliest);
+      learnt.push(...step.basis);
       continue;
     }
     if (step.isFirst) {
+      checkAcceptance(step, known, guarantee, excuses, findings);
       for (const write of firstPlaces(step.operation)) {
-        if (last !== null) compare(write, last, guarantee, order, findings);
+        if (last !== null) compare(step, write, last, guarantee, order, findings);
         const before = noted.get(write.origin.index) ?? new Map<number, Need>();
         noted.set(write.origin.index, before);
         for (const [index, needed] of known) {
@@ -139,6 +143,7 @@ function firstPlaces({ stampedWrites, accepted }: Operation): readonly StampedWr
 }
 
 function compare(
+  step: WriteStep,
   write: StampedWrite,
   last: StampedWrite,
   guarantee: WriteGuarantee,
@@ -147,10 +152,28 @@ function compare(
 ): void {
   findings.looked(guarantee);
   if (order(last, write) < 0) return;
-  findings.violated(guarantee, () => {
-    const knew = guarantee === 'monotonic-writes' ? 'written' : 'read';
-    return `${describeWrite(write)} is not ordered after what its session had ${knew}: ${describeWrite(last)}`;
-  });
+  const knew = guarantee === 'monotonic-writes' ? 'written' : 'read';
+  const message = (): string =>
+    `${describeWrite(write)} is not ordered after what its session had ${knew}: ${describeWrite(last)}`;
+  findings.violated(guarantee, message, { step, needed: last });
+}
+
+/** Checks that the replica which accepted a write claimed the writes that the session knew. */
+function checkAcceptance(
+  step: WriteStep,
+  known: ReadonlyMap<number, StampedWrite>,
+  guarantee: WriteGuarantee,
+  excuses: Excuses,
+  findings: Findings,
+): void {
+  const { accepted, seen } = step;
+  if (accepted === null || seen === null) return;
+  for (const needed of known.values()) {
+    findings.looked(`${guarantee}-set`);
+    if (covers(seen, needed)) continue;
+    const message = (): string => `${describeWrite(accepted)} was accepted without ${describeWrite(needed)}`;
+    findings.judge(`${guarantee}-set`, excuses.ofUncovered(needed, null), message, { step, needed });
+  }
 }
 
 function note(needs: Map<number, Map<number, Need[]>>, need: Need): void {

@@ -55,7 +55,10 @@ export function isIdleSync(event: RunEvent): boolean {
 }
 
 /** Describes the results of a step that no event shows. `idle` is the number of its idle pulls. */
-export function resultsOf({ output, remarks, error, unmet, omitted }: Step, idle: number): readonly Caption[] {
+export function resultsOf(
+  { output, remarks, error, unmet, anomalies, omitted }: Step,
+  idle: number,
+): readonly Caption[] {
   const note = (count: number, text: string): Caption[] => (count > 0 ? [{ tone: 'note', text }] : []);
   return [
     ...note(idle, `(${counted(idle, 'pull')} with nothing new)`),
@@ -63,6 +66,10 @@ export function resultsOf({ output, remarks, error, unmet, omitted }: Step, idle
     ...note(omitted.conflicts, `… and ${counted(omitted.conflicts, 'more conflict')}`),
     ...output.map((text): Caption => ({ tone: 'output', text: `» ${text}` })),
     ...note(omitted.output, `… and ${counted(omitted.output, 'more line')}`),
+    ...anomalies.flatMap(({ guarantee, isOn, what }): Caption[] => [
+      { tone: 'bad', text: `anomaly: ${what}` },
+      { tone: 'bad', text: `${guarantee} is ${isOn ? 'violated' : 'off'}` },
+    ]),
     ...remarks.map((text): Caption => ({ tone: 'conflict', text })),
     ...(error === null ? [] : [{ tone: 'bad', text: error } as const]),
     ...unmet.map((text): Caption => ({ tone: 'bad', text })),
@@ -117,14 +124,25 @@ function describeExchange(exchange: Exchange): readonly Caption[] {
     error === null ? [] : [{ tone: 'bad', text: `${subject(replica)} cannot pull from ${id}: ${error}` }],
   );
   if (before.dominates(after)) return captions;
-  const origins = after.sorted().filter(([, time]) => time > 0);
-  const changed = origins.filter(([origin, time]) => before.get(origin) !== time).map(([origin]) => origin);
+  if (exchange.others !== undefined) {
+    const all = [exchange, ...exchange.others];
+    return [
+      { tone: 'sync', text: `${all.map((it) => subject(it.replica)).join(', ')} sync in the background` },
+      ...all.map((it): Caption => ({ tone: 'note', text: `${it.replica}: ${describeChange(it)}` })),
+    ];
+  }
   const unrequested = isOwnAdvance(exchange) ? 'advances its vector' : 'syncs in the background';
   const title = `${subject(replica)} ${reached.length > 0 ? `pulls from ${reached.join(', ')}` : unrequested}`;
+  return [{ tone: 'sync', text: title }, { tone: 'note', text: describeChange(exchange) }, ...captions];
+}
+
+function describeChange({ before, after }: Exchange): string {
+  const origins = after.sorted().filter(([, time]) => time > 0);
+  const changed = origins.filter(([origin, time]) => before.get(origin) !== time).map(([origin]) => origin);
   const part = (vector: VersionVector): string =>
     `[${changed.map((origin) => `${origin}:${readableTime(vector.get(origin))}`).join(' ')} …]`;
   const format = origins.length <= WHOLE_VECTOR_MAX || changed.length === origins.length ? formatVector : part;
-  return [{ tone: 'sync', text: title }, { tone: 'note', text: `${format(before)} → ${format(after)}` }, ...captions];
+  return `${format(before)} → ${format(after)}`;
 }
 
 function describeSync({ device, replica, writes, keys, losses, isBehind }: DeviceSync): Caption {

@@ -1,3 +1,4 @@
+import type { Anomaly } from '../../src/lab/check/script-report.js';
 import type { NewRunner } from '../runner.js';
 import type { World } from '../world.js';
 import { drawDiagram } from './diagram.js';
@@ -35,10 +36,14 @@ export class Drawing {
     return this.#recorder.finish();
   }
 
+  mark(anomalies: readonly Anomaly[]): void {
+    for (const anomaly of anomalies) this.#recorder.mark(anomaly);
+  }
+
   /** Returns the picture of what has run so far. A page opens at the given script line. */
-  render(line = 0): string {
+  render(line = 0, format = this.#format): string {
     const diagram = drawDiagram(this.#recorder.recording());
-    return this.#format === 'svg' ? svgOf(diagram) : htmlOf(diagram, line);
+    return format === 'svg' ? svgOf(diagram) : htmlOf(diagram, line);
   }
 
   /** Returns the picture for a page that already has the viewer, in a pane of this width. */

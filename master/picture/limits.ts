@@ -18,3 +18,5 @@ export const WRITES_KEPT_MAX = 200_000;
 export const CONFLICT_PAGES_MAX = 16;
 /** Milliseconds that a replica may take to report its state. */
 export const PROBE_TIMEOUT_MS = 2_000;
+/** How often the replicas are read again after one command, while their vectors keep changing. */
+export const REREADS_MAX = 3;

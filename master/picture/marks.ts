@@ -19,6 +19,7 @@ export const LEGEND = {
   read: shape.badge(ORIGIN, 'ink', false, '1'),
   'anti-entropy': shape.diamond(ORIGIN),
   'missing write': shape.missing({ x: 4, y: 0 }, { x: 28, y: 0 }, 5),
+  anomaly: shape.alarm(ORIGIN),
   conflict: shape.triangle(ORIGIN),
   'losing write': shape.badge({ x: 8, y: 0 }, 'write', true, '1') + shape.flag({ x: 8, y: 0 }, 8),
   'failed request': shape.cross(ORIGIN),
@@ -47,6 +48,8 @@ export class Marks {
   readonly #lanes: Lanes;
   /** The position of each write that was drawn, by its stamp. */
   readonly #writes = new Map<string, Point>();
+  /** The same positions, by script line. */
+  readonly #writesByLine = new Map<number, Point>();
 
   constructor(lanes: Lanes) {
     this.#lanes = lanes;
@@ -98,8 +101,10 @@ export class Marks {
     if (at === undefined) return;
     switch (event.kind) {
       case 'request':
+        this.#anomalies(event, step, at);
         return this.#request(event, at, event.isResent ? undefined : this.#at(step.actors[0], y));
       case 'exchange':
+        for (const other of event.others ?? []) this.#event(other, step, y);
         return isOwnAdvance(event) ? undefined : this.#exchange(event, at);
       case 'device':
         return this.#sync(event, at);
@@ -139,6 +144,17 @@ export class Marks {
     if (isRefused) return this.#add('failed request', shape.cross(at));
     const name = isWrite ? 'write' : 'read';
     this.#add(hue === 'group' ? `group ${name}` : name, shape.badge(at, hue, isWrite, label));
+  }
+
+  /** Ties a request that was served to the writes that it misses. */
+  #anomalies({ reply }: Request, { line, anomalies }: Step, at: Point): void {
+    if (reply.kind === 'accepted') this.#writesByLine.set(line, at);
+    if (anomalies.length === 0 || reply.kind === 'failed' || reply.kind === 'missing') return;
+    this.#add('anomaly', shape.alarm({ x: at.x + 18, y: at.y }));
+    for (const from of anomalies.flatMap(({ cause }) => this.#writesByLine.get(cause ?? -1) ?? [])) {
+      this.used.add('missing write');
+      this.under.push(shape.missing(from, at, 12));
+    }
   }
 
   #exchange({ peers, before, after }: Exchange, at: Point): void {

@@ -3,14 +3,15 @@ import type { DeviceMessage, ServerMessage } from '../../src/device/protocol/mes
 import type { GroupStatus } from '../../src/group/host/calls.js';
 import type { StabilizeReply, StabilizeRequest } from '../../src/kv/core/messages/admin.js';
 import type { Conflict } from '../../src/kv/core/messages/conflict.js';
-import type { ReadReply, WriteReply } from '../../src/kv/core/messages/messages.js';
+import type { ReadReply, ReadRequest, WriteReply } from '../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import { nameWrite } from '../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
-import { DETAILS_MAX, ENTRIES_MAX, EVENTS_MAX } from './limits.js';
+import { Background, type Links } from './background.js';
+import { DETAILS_MAX, ENTRIES_MAX, EVENTS_MAX, REREADS_MAX } from './limits.js';
 import { leaderOf, Probe } from './probe.js';
 import type { DeviceSync, ReplicaTotals, Reply, RunEvent, Step, Totals } from './recording.js';
-import type { Stage } from './stage.js';
+import { changesStage, type Stage } from './stage.js';
 import type { Inspect, Listener, Sender } from './tap.js';
 import { clipped } from './text.js';
 import { WriteIndex } from './write-index.js';
@@ -43,6 +44,9 @@ export class Observer implements Listener {
   readonly #members = new Map<string, GroupStatus>();
   /** The replicas that were started, and not read since. */
   readonly #unread = new Set<string>();
+  /** The vectors and links after the last step that was read. */
+  readonly #vectors = new Map<string, VersionVector>();
+  #links: Links = new Map();
   #isTransferring = false;
 
   constructor(stage: Stage, readsContents: boolean, showsStability: boolean) {
@@ -77,13 +81,13 @@ export class Observer implements Listener {
     switch (name) {
       case 'write':
         running.hasWritten = true;
-        return this.#request(replica, name, running);
+        return this.#request(replica, name, request, running);
       case 'agree':
-        return this.#request(replica, name, running, by === 'master');
+        return this.#request(replica, name, request, running, by === 'master');
       case 'read':
-        return running.hasWritten ? null : this.#request(replica, name, running);
+        return running.hasWritten ? null : this.#request(replica, name, request, running);
       case 'readNode':
-        return by === 'master' ? null : this.#request(replica, name, running);
+        return by === 'master' ? null : this.#request(replica, name, request, running);
       case 'stabilize':
         return this.#pull(replica, request as StabilizeRequest, running.step);
       case 'groupState':
@@ -130,23 +134,42 @@ export class Observer implements Listener {
   async read(replicas: readonly string[], step: Step, isBaseline: boolean): Promise<void> {
     const due = replicas.filter((id) => this.#stage.isRunning(id));
     const findings = await Promise.all(due.map((id) => this.#read(id, step, isBaseline)));
-    // Events are added in the order of the replicas, so that the picture does not depend on who answers first.
-    for (const [i, { before, after }] of findings.entries()) {
-      const replica = due[i] as string;
-      if (before === null || before.dominates(after)) continue;
-      const exchange = { kind: 'exchange', replica, peers: [], before, after } as const;
-      const isBeforeRead = step.events.some(
-        (event) => event?.kind === 'request' && event.reply.kind === 'found' && !before.includes(event.reply.stamp),
-      );
-      if (isBeforeRead) step.events.unshift(exchange);
-      else this.#reserve(step)(exchange);
+    // Replicas are not read at one instant, so one may show a write that its neighbour had not shown yet.
+    for (let last = findings, left = REREADS_MAX; left > 0 && last.some(hasAdvanced); left--) {
+      last = await Promise.all(due.map((id) => this.#read(id, step, isBaseline)));
+      for (const [i, { after, conflicts }] of last.entries()) {
+        const first = findings[i] as Finding;
+        findings[i] = { before: first.before, after, conflicts: [...first.conflicts, ...conflicts] };
+      }
     }
+
+    this.#addBackground(new Map(due.map((id, i) => [id, findings[i] as Finding])), step);
+    // Events are added in the order of the replicas, so that the picture does not depend on who answers first.
     for (const [i, { conflicts }] of findings.entries()) {
       // A replica reports an old loss again when its winner is pruned, so the baseline's are remembered too.
       this.#addConflicts(due[i] as string, conflicts, step);
     }
     this.noteFollowers(step);
     this.#isTransferring = false;
+  }
+
+  #addBackground(findings: ReadonlyMap<string, Finding>, step: Step): void {
+    const requested = new Map(Array.from(findings, ([id, { before, after }]) => [id, before ?? after]));
+    const final = new Map(Array.from(findings, ([id, { after }]) => [id, after.clone()]));
+    for (const [id, { before, after }] of findings) if (before === null) this.#vectors.set(id, after);
+    const background = new Background(this.#vectors, final);
+    for (const [id, vector] of final) this.#vectors.set(id, vector);
+
+    const old = this.#links;
+    if (old.size === 0 || changesStage(step.command))
+      this.#links = new Map(this.replicas.map((id) => [id, this.#stage.serversOf(id)]));
+    const hasCut =
+      old !== this.#links &&
+      [...old].some(([id, peers]) => peers.some((it) => final.has(id) && !this.#links.get(id)?.includes(it)));
+    if (hasCut) step.earlier.push(...background.over(old));
+
+    const events = step.events.splice(0).filter((event) => event !== null);
+    for (const event of background.among(events, requested, this.#links)) this.#reserve(step)(event);
   }
 
   /** Completes the elections of a step with the members that follow their winners now. */
@@ -209,7 +232,7 @@ export class Observer implements Listener {
     }
   }
 
-  #request(replica: string, name: string, { line, text, step }: Running, isResent = false): Observe {
+  #request(replica: string, name: string, request: unknown, { line, text, step }: Running, isResent = false): Observe {
     const add = this.#reserve(step);
     const isWrite = name === 'write' || name === 'agree';
     return (outcome) => {
@@ -223,7 +246,7 @@ export class Observer implements Listener {
         totals.vector.raise(reply.stamp.origin, reply.stamp.acceptTime);
         if (this.remembersWrites) this.#writes.add(reply.stamp, line, text);
       }
-      if (step !== null) add({ kind: 'request', replica, isWrite, isResent, reply });
+      if (step !== null) add({ kind: 'request', replica, isWrite, isResent, reply, needs: needsOf(request, outcome) });
     };
   }
 
@@ -305,6 +328,19 @@ interface Finding {
   readonly before: VersionVector | null;
   readonly after: VersionVector;
   readonly conflicts: readonly Conflict<KvOperation>[];
+}
+
+function hasAdvanced({ before, after }: Finding): boolean {
+  return before !== null && !before.dominates(after);
+}
+
+/** Returns the writes that a replica has proved to hold by serving a request. */
+function needsOf(request: unknown, outcome: Outcome<unknown>): VersionVector {
+  const reply = outcome.ok ? (outcome.value as WriteReply | ReadReply<Uint8Array>) : null;
+  if (reply === null || reply.kind === 'missing') return new VersionVector();
+  const needs = (request as Partial<ReadRequest>).needs?.clone() ?? new VersionVector();
+  if (reply.kind === 'found') needs.raise(reply.stamp.origin, reply.stamp.acceptTime);
+  return reply.kind === 'accepted' ? needs : needs.join(reply.basis ?? null);
 }
 
 function ignore(): void {}

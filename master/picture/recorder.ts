@@ -1,4 +1,5 @@
 import { BaristaError } from '../../src/base/errors.js';
+import type { Anomaly } from '../../src/lab/check/script-report.js';
 import { ADDED_COMMENT, ADDED_LINE } from '../added-line.js';
 import { idsOf, sidesOf } from '../argument-syntax.js';
 import type { Cluster, ClusterOptions } from '../cluster.js';
@@ -151,6 +152,11 @@ export class Recorder {
     if (remarks !== undefined && remarks.length < DETAILS_MAX) remarks.push(clipped(text));
   }
 
+  mark(anomaly: Anomaly): void {
+    this.observer.incident('anomaly', anomaly.line);
+    this.#steps.find(({ line }) => line === anomaly.line)?.anomalies.push(anomaly);
+  }
+
   /** Completes the steps that have run, by reading the replicas. `isNextDrawn` announces a step that is drawn. */
   async catchUp(isNextDrawn = false): Promise<void> {
     const pending = this.#pending;
@@ -250,6 +256,7 @@ export class Recorder {
       contents: new Map(),
       sessions: new Map(),
       unmet: [],
+      anomalies: [],
       isAdded: false,
       error: null,
       scene: this.#steps.at(-1)?.scene ?? this.#scene(),

@@ -1,6 +1,7 @@
 import type { LossRule } from '../../src/kv/core/messages/conflict.js';
 import type { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import type { AcceptStamp } from '../../src/kv/core/model/write.js';
+import type { Anomaly } from '../../src/lab/check/script-report.js';
 
 /* The record of a run, from which its picture is drawn. */
 
@@ -39,6 +40,8 @@ export interface Request {
   /** True if the master resent it for an earlier command, since the replica was paused then. */
   readonly isResent: boolean;
   readonly reply: Reply;
+  /** The writes that the replica must have had to give this reply. */
+  readonly needs: VersionVector;
 }
 
 /** A change of a replica's vector. `peers` is empty if the master did not request it, and so does not know its source. */
@@ -49,6 +52,8 @@ export interface Exchange {
   readonly peers: readonly { readonly id: string; readonly error: string | null; readonly hasNews: boolean }[];
   readonly before: VersionVector;
   readonly after: VersionVector;
+  /** The background exchanges of other replicas that share its row, because they depend on each other. */
+  readonly others?: readonly Exchange[];
 }
 
 export interface Loss {
@@ -143,6 +148,7 @@ export interface Step {
   readonly sessions: Map<string, Listing>;
   /** The lines that describe an unmet expectation. */
   readonly unmet: string[];
+  readonly anomalies: Anomaly[];
   /** True if a schedule added it to the script. */
   isAdded: boolean;
   error: string | null;

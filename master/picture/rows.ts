@@ -56,12 +56,12 @@ function runsOf(steps: readonly Step[]): readonly (readonly Step[])[] {
   return runs;
 }
 
-function isRoutine({ output, remarks, error, unmet, events, earlier, isAdded }: Step): boolean {
+function isRoutine({ output, remarks, error, unmet, anomalies, events, earlier, isAdded }: Step): boolean {
   const isAccepted = (event: RunEvent | null): boolean =>
     event?.kind === 'request' && (event.reply.kind === 'accepted' || event.reply.kind === 'committed');
   return (
     !isAdded &&
-    output.length + remarks.length + unmet.length + earlier.length === 0 &&
+    output.length + remarks.length + unmet.length + anomalies.length + earlier.length === 0 &&
     error === null &&
     events.every(isAccepted)
   );

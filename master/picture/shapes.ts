@@ -50,6 +50,11 @@ export function missing(write: Point, request: Point, radius: number): string {
   return `<g class="bad">${tie}<circle class="hollow" cx="${write.x}" cy="${write.y}" r="${radius}"/></g>`;
 }
 
+/** An exclamation mark beside a request. */
+export function alarm({ x, y }: Point): string {
+  return `<g class="bad"><rect class="solid" x="${x - 5}" y="${y - 8}" width="10" height="16" rx="2"/>${path('cut', `M${x} ${y - 5}v6m0 4v0.1`)}</g>`;
+}
+
 export function dot({ x, y }: Point, hue: Hue, radius = 3): string {
   return `<circle class="${hue} solid" cx="${x}" cy="${y}" r="${radius}"/>`;
 }

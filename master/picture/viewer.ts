@@ -9,17 +9,22 @@ main { overflow: auto; } main svg { display: block; }
 #rows { cursor: pointer; }
 #cursor { fill: var(--write); fill-opacity: 0.09; stroke: var(--write); stroke-width: 2; pointer-events: none; }
 aside { display: flex; flex-direction: column; min-height: 0; border-left: 1px solid var(--lane); background: var(--shade); }
-nav { display: grid; grid-template-columns: auto 1fr auto; gap: 8px 12px; padding: 12px; border-bottom: 1px solid var(--lane); }
+nav { display: grid; grid-template-columns: auto auto auto 1fr; gap: 8px; padding: 12px; border-bottom: 1px solid var(--lane); }
 nav p { grid-column: 1 / -1; margin: 0; } nav input { min-width: 0; accent-color: var(--write); }
 button { padding: 6px 12px; border: 1px solid var(--lane); border-radius: 6px; background: var(--paper); color: inherit;
   font: inherit; cursor: pointer; }
 button[aria-disabled="true"] { color: var(--note); border-style: dashed; cursor: default; }
 #current, h2, li { font-family: ui-monospace, Menlo, Consolas, "DejaVu Sans Mono", monospace; overflow-wrap: anywhere; }
 #current { font-weight: 700; } .hint { color: var(--note); font-size: 12px; }
-#replicas { overflow: auto; padding: 12px; display: grid; gap: 12px; align-content: start;
+#replicas { overflow: auto; padding: 8px; display: grid; gap: 6px; align-content: start;
   grid-template-columns: repeat(auto-fill, minmax(min(100%, 300px), 1fr)); }
 section { padding: 10px 12px; border: 1px solid var(--rule); border-radius: 8px; background: var(--paper); }
-h2 { margin: 0; font-size: 14px; } h3 { margin: 8px 0 2px; font-size: 12px; }
+#replicas section { padding: 6px 8px; } #replicas section.changed { border-color: var(--write); }
+.listing { display: grid; grid-template-columns: 54px minmax(0, 1fr); margin-top: 3px; }
+.listing > :not(h3) { grid-column: 2; } .listing small { margin-left: 14px; }
+.folded section:not(.changed), .folded .listing:not(:has(.new)), #replicas.folded li:not(.new) { display: none; }
+#unfold { margin: 0 8px 8px; } #play { min-width: 64px; }
+h2 { margin: 0; font-size: 14px; } h3 { margin: 0; font-size: 12px; }
 small { margin-left: 8px; color: var(--note); font: 12px system-ui, sans-serif; }
 ul { margin: 0; padding: 0; list-style: none; max-height: 15em; overflow: auto; }
 li { padding-left: 2ch; font-size: 12px; white-space: pre-wrap; }
@@ -35,13 +40,15 @@ ul.Vector li { display: inline-block; margin-right: 1ch; }
 export const STATE_PANE = `<aside aria-label="State of the replicas and clients">
 <nav aria-label="Steps">
 <button id="previous" type="button">← Previous</button>
-<input id="position" type="range" min="0" max="0" value="0" aria-label="Step">
+<button id="play" type="button">Play</button>
 <button id="next" type="button">Next →</button>
+<input id="position" type="range" min="0" max="0" value="0" aria-label="Step">
 <p id="current" aria-live="polite"></p>
 <p class="hint">Keys: ← → or k j, Home, End. Click a row to go there. + marks a new entry.</p>
 <noscript><p>Stepping needs JavaScript.</p></noscript>
 </nav>
 <div id="replicas" tabindex="0"></div>
+<button id="unfold" type="button" hidden>Show the unchanged entries too</button>
 </aside>`;
 
 /** The global `viewer`, which VIEWER_SCRIPT defines. */
@@ -59,6 +66,8 @@ const byId = (id) => document.getElementById(id);
 let steps = [];
 let pool = [];
 let at = 0;
+let player = 0;
+const PLAY_STEP_MS = 1200;
 
 function element(tag, text, ...children) {
   const made = document.createElement(tag);
@@ -77,6 +86,7 @@ function card([id, condition, contents], before) {
   const earlier = pool[before?.[2]]?.[1];
   const section = element('section', element('h2', origin, element('small', condition)));
   section.dataset.replica = id;
+  if (before?.[1] !== condition || before[2] !== contents) section.className = 'changed';
   listings.forEach((listing, i) => {
     const [name, note, lines] = pool[listing];
     const known = new Set(earlier === undefined ? lines : (pool[earlier[i]]?.[2] ?? []));
@@ -86,7 +96,9 @@ function card([id, condition, contents], before) {
       const item = list.appendChild(element('li', pool[line]));
       if (!known.has(line)) item.className = 'new';
     }
-    section.append(element('h3', name, element('small', note || (lines.length === 0 ? 'empty' : ''))), list);
+    const remark = note || (lines.length === 0 ? 'empty' : '');
+    const row = element('div', element('h3', name), remark && element('small', remark), list);
+    section.appendChild(row).className = 'listing';
   });
   return section;
 }
@@ -104,7 +116,30 @@ function reveal(top, bottom) {
   else if (below > 0) pane.scrollTop += Math.min(above, below);
 }
 
+// Scrolls to the cards that the step has changed. If they do not fit together, only their new entries are shown.
+function revealChanges() {
+  const pane = byId('replicas');
+  const span = () => {
+    const boxes = [...pane.querySelectorAll('.changed')].map((it) => it.getBoundingClientRect());
+    return [Math.min(...boxes.map(({ top }) => top)) - 4, Math.max(...boxes.map(({ bottom }) => bottom)) + 4];
+  };
+  const hidesChange = (list) => [...list.querySelectorAll('.new')].at(-1)?.getBoundingClientRect().bottom > list.getBoundingClientRect().bottom + 1;
+  const [first, last] = span();
+  fold(last - first > pane.clientHeight || [...pane.querySelectorAll('ul')].some(hidesChange));
+
+  const [top, bottom] = span();
+  const view = pane.getBoundingClientRect();
+  if (top < view.top) pane.scrollTop += top - view.top;
+  else if (bottom > view.bottom) pane.scrollTop += Math.min(top - view.top, bottom - view.bottom);
+}
+
+function fold(isFolded) {
+  byId('replicas').classList.toggle('folded', isFolded);
+  byId('unfold').hidden = !isFolded;
+}
+
 function show(index, scrolls = true) {
+  pause();
   if (steps.length === 0) return;
   at = Math.max(0, Math.min(steps.length - 1, index));
   const { line, text, top, bottom } = steps[at];
@@ -116,12 +151,14 @@ function show(index, scrolls = true) {
   byId('cursor').setAttribute('y', top);
   byId('cursor').setAttribute('height', bottom - top);
   const before = replicasAfter(at - 1);
+  fold(false);
   byId('replicas').replaceChildren(...[...replicasAfter(at)].map(([id, replica]) => card(replica, before.get(id))));
   for (const list of byId('replicas').querySelectorAll('ul')) {
     const item = list.querySelector('.new') ?? (list.className === 'Log' ? list.lastElementChild : null);
     if (list.scrollHeight > list.clientHeight) list.tabIndex = 0;
     if (item !== null) list.scrollTop = item.offsetTop - list.offsetTop;
   }
+  revealChanges();
   if (scrolls) reveal(top * scale(), bottom * scale());
 }
 
@@ -130,8 +167,23 @@ function go(index, scrolls) {
   if (steps.length > 0) viewer.onStep(steps[at].line);
 }
 
+function pause() {
+  clearTimeout(player);
+  player = 0;
+  byId('play').textContent = 'Play';
+}
+
+function play(index) {
+  go(index);
+  if (at >= steps.length - 1) return;
+  player = setTimeout(() => play(at + 1), PLAY_STEP_MS);
+  byId('play').textContent = 'Pause';
+}
+
 const viewer = {
   load(data) {
+    pause();
+    fold(false);
     ({ steps, pool } = data);
     byId('position').max = Math.max(0, steps.length - 1);
     byId('current').textContent = '';
@@ -142,6 +194,8 @@ const viewer = {
 };
 
 byId('previous').onclick = () => go(at - 1);
+byId('play').onclick = () => (player === 0 ? play(at >= steps.length - 1 ? 0 : at + 1) : pause());
+byId('unfold').onclick = () => fold(false);
 byId('next').onclick = () => go(at + 1);
 byId('position').oninput = (event) => go(Number(event.target.value));
 byId('diagram').onclick = (event) => {

@@ -26,24 +26,28 @@ export async function explore(
     const found = { seed, schedule, failures };
     // Each further run might take the whole time limit.
     if (played.incidents.length > 0) return found;
-    return shrink(found, async (smaller) => judge(script, await playUnder(smaller)));
+    return shrink(found, async (smaller) => {
+      const left = judge(script, await playUnder(smaller));
+      return left.length > 0 && left[0]?.line === failures[0]?.line
+        ? { seed, schedule: smaller, failures: left }
+        : null;
+    });
   }
   return null;
 }
 
-/** Removes ever smaller runs of choices, as long as the script still fails first at the same line. */
-async function shrink(
-  found: Counterexample,
-  failuresUnder: (schedule: Schedule) => Promise<readonly Failure[]>,
-): Promise<Counterexample> {
+/** Removes ever smaller runs of choices, as long as `findUnder` still finds the same thing. It returns null otherwise. */
+export async function shrink<Found extends { readonly schedule: Schedule }>(
+  found: Found,
+  findUnder: (schedule: Schedule) => Promise<Found | null>,
+): Promise<Found> {
   let best = found;
   let runs = 0;
   for (let size = Math.ceil(found.schedule.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
     for (let at = 0; at < best.schedule.length && runs++ < SHRINK_RUNS_MAX; ) {
-      const schedule = best.schedule.toSpliced(at, size);
-      const failures = await failuresUnder(schedule);
-      if (failures.length > 0 && failures[0]?.line === found.failures[0]?.line) best = { ...found, schedule, failures };
-      else at += size;
+      const smaller = await findUnder(best.schedule.toSpliced(at, size));
+      if (smaller === null) at += size;
+      else best = smaller;
     }
   }
   return best;

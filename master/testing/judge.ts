@@ -16,6 +16,8 @@ export interface Failure {
   readonly error?: BaristaError;
   /** True if it is a difference that an update may accept. A new error never is, since it may come from a typo. */
   readonly isUpdatable: boolean;
+  /** Set for a refusal or remark, which fails only a test. `barista master` ends with status 0. */
+  readonly benign?: 'refusal' | 'remark';
 }
 
 export function failureOf(line: number | null, error: BaristaError): Failure {
@@ -48,7 +50,7 @@ export function judge(script: TestScript, played: Played): readonly Failure[] {
       checked.unmet === null ? unexpected(script, checked, printed) : unmetBy(script, checked),
     ),
     ...(err === null
-      ? Array.from(played.warnings, (it) => mistakeAt(null, it, [ACCEPT_WARNING]))
+      ? Array.from(played.warnings, (it): Failure => ({ benign: 'remark', ...mistakeAt(null, it, [ACCEPT_WARNING]) }))
       : judgeErrors(script, err, played)),
     ...(out === null ? [] : judgeOutput(script, out, played)),
     ...idleLines(script.lines, played.lastLine, failedLines(played)).map(({ line, message }) =>
@@ -74,7 +76,13 @@ function unexpected(script: TestScript, checked: Checked, printed: ReadonlySet<s
   }
   if (isRefused && script.out === null && expects.length + conditions.length === 0) {
     return [
-      mistakeAt(line, `${commandAt(script, line)} was refused`, [...shown, 'If that is intended, expect this output.']),
+      {
+        benign: 'refusal',
+        ...mistakeAt(line, `${commandAt(script, line)} was refused`, [
+          ...shown,
+          'If that is intended, expect this output.',
+        ]),
+      },
     ];
   }
   return unexpectedRemarks(script, checked);
@@ -83,7 +91,10 @@ function unexpected(script: TestScript, checked: Checked, printed: ReadonlySet<s
 function unexpectedRemarks({ err }: TestScript, { line, remarks, conditions }: Checked): readonly Failure[] {
   return (err === null ? remarks : [])
     .filter((remark) => !conditions.some(({ kind, matches }) => kind === 'remark' && matches(remark)))
-    .map((remark) => mistakeAt(line, remark, [`If that is intended, add: expectRemark ${remark.split(': ')[0]}`]));
+    .map((remark) => ({
+      benign: 'remark',
+      ...mistakeAt(line, remark, [`If that is intended, add: expectRemark ${remark.split(': ')[0]}`]),
+    }));
 }
 
 function unmetBy(script: TestScript, checked: Checked): readonly Failure[] {

@@ -3,14 +3,16 @@ import { BaristaError, toBaristaError } from '../../src/base/errors.js';
 import { formatCount } from '../../src/base/printable.js';
 import type { ScriptLine, ScriptSource } from '../../src/formats/script-source.js';
 import { ADDED_LINE } from '../added-line.js';
+import type { ClientHistory } from '../client-history.js';
 import type { Cluster, ClusterOptions } from '../cluster.js';
 import type { Output } from '../command.js';
 import type { Checked } from '../expectations.js';
 import { formatProblem } from '../format.js';
+import { UNOBSERVED } from '../instrument.js';
 import { openCluster, type WorldName } from '../open-cluster.js';
 import type { Drawing } from '../picture/drawing.js';
 import type { LogSink } from '../replica-log.js';
-import { newRunner, type Report, runScript } from '../runner.js';
+import { type Report, runScript } from '../runner.js';
 import { LOG_LINES_MAX, OUTPUT_CHARS_MAX } from './limits.js';
 
 /** A run on virtual time waits for nothing, so it yields to signals and timers after this many lines. */
@@ -23,6 +25,7 @@ export interface PlayOptions {
   /** Ends the run early. */
   readonly stop: AbortSignal;
   readonly drawing?: Drawing | undefined;
+  readonly history?: ClientHistory;
 }
 
 /** The results of one run of a script. */
@@ -46,7 +49,8 @@ export interface Played {
 
 /** Runs a script on a cluster of its own. Never rejects, and resolves only when all its replicas have exited. */
 export async function play(lines: readonly ScriptLine[], options: PlayOptions): Promise<Played> {
-  const { world, timeLimitMs, stop, drawing } = options;
+  const { world, timeLimitMs, stop, drawing, history } = options;
+  const { tap, newRunner } = history?.around(drawing ?? UNOBSERVED) ?? drawing ?? UNOBSERVED;
   const played: Played = {
     output: [],
     printedBy: [],
@@ -78,12 +82,12 @@ export async function play(lines: readonly ScriptLine[], options: PlayOptions): 
   let cluster: Cluster | null = null;
   try {
     const warn = (message: string): void => void log.write(`${message}\n`);
-    cluster = await openCluster(world, options.cluster, { report: incident, warn, log }, drawing?.tap);
+    cluster = await openCluster(world, options.cluster, { report: incident, warn, log }, tap);
     const problem = (line: number, text: string): void =>
       void (line === ADDED_LINE || played.problems.push(`${line}: ${text}`));
     // No file can accept an unmet expectation.
     const report: Report = (line, { code }) => (code === 'ERR_EXPECT' ? undefined : problem(line, code));
-    const runner = (drawing?.newRunner ?? newRunner)(cluster, output, report, problem);
+    const runner = newRunner(cluster, output, report, problem);
     runner.onChecked((checked) => {
       while (played.printedBy.length < played.output.length) played.printedBy.push(checked.line);
       if (isOver || checked.line === ADDED_LINE) return;

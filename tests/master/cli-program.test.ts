@@ -41,6 +41,7 @@ describe('barista master', () => {
             guarantees: ['read-your-writes', 'monotonic-reads'],
             antiEntropyMs: null,
             timeoutMs: 2000,
+            isPatient: true,
             basePort: null,
             dataDir: null,
             procedureFiles: [],
@@ -82,11 +83,11 @@ describe('barista master', () => {
     ]);
   });
 
-  it('records a simulation, and nothing else', async () => {
+  it('records in both worlds', async () => {
     const { asked } = await barista(...'master --world simulated --record history.jsonl script.txt'.split(' '));
     expect(asked).toMatchObject([{ world: 'simulated', historyFile: 'history.jsonl' }]);
-    const refused = await barista(...'master --record history.jsonl script.txt'.split(' '));
-    expect(refused).toMatchObject({ status: 2, asked: [], error: expect.stringContaining('--world simulated') });
+    const real = await barista(...'master --record history.jsonl script.txt'.split(' '));
+    expect(real.asked).toMatchObject([{ world: 'processes', historyFile: 'history.jsonl' }]);
   });
 
   it('turns periodic exchange off, and all guarantees on or off', async () => {

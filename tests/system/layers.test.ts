@@ -94,6 +94,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'client',
     'formats',
     'lab',
+    'lab/check',
     ...KV,
     'kv/driver',
     'kv/storage',
@@ -110,7 +111,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     ...KV,
     'kv/driver',
   ],
-  playground: ['cli', 'console', 'formats', 'lab', 'master', 'kv/core'],
+  playground: ['cli', 'console', 'formats', 'lab', 'lab/check', 'master', 'kv/core'],
   cli: [
     'attachments',
     'console',

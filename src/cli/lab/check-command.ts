@@ -18,7 +18,7 @@ export function addCheckCommand(program: Command, run: (request: CheckRequest) =
     .summary('check a recorded history for consistency violations')
     .description(
       "Checks a recorded history of client operations and replica states against Barista's guarantees. " +
-        '`barista sim --record FILE` records one. The format is in ' +
+        '`barista sim` and `barista master` record one with --record FILE. The format is in ' +
         'docs/reference/formats/recorded-history.md.',
     )
     .argument('<FILE>', 'the history; - for standard input')
@@ -36,7 +36,7 @@ A check that examined nothing proves nothing: the history has no data for it.
 docs/internals/testing/checks.md describes each check. For group operations,
 "linearizable" checks that they behaved like a single copy. "serializable"
 checks that transactions took effect one at a time, each between its start and
-its end.
+its end. For a script, it also prints what barista master --anomalies does.
 
 Exit status:
   0  no violations

@@ -5,10 +5,10 @@ import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { formatCount, printable } from '../../base/printable.js';
 import { ScriptBytes } from '../../formats/script-bytes.js';
-import { HistoryChecker } from '../../lab/check/check.js';
+import { HistoryChecker, type Verdict } from '../../lab/check/check.js';
 import { HistoryReader } from '../../lab/check/json-lines.js';
 import type { Merges } from '../../lab/check/merge.js';
-import type { CheckReport } from '../../lab/check/report.js';
+import { describeScriptReport } from '../../lab/check/script-report.js';
 import { mergesOf } from '../../lab/sim/merging.js';
 import { describeFailure } from '../failure.js';
 import { withNearestFile } from '../nearest-file.js';
@@ -25,7 +25,7 @@ const LINE_BYTES_MAX = 256 * 1024 * 1024;
 
 /** Checks a recorded history and prints the findings. Returns the exit status. */
 export async function runCheck({ path, procedureFiles }: CheckRequest): Promise<number> {
-  let report: CheckReport;
+  let report: Verdict;
   try {
     const { procedures } = await checkedProcedures(procedureFiles);
     report = await checkStream(path === '-' ? process.stdin : createReadStream(path), mergesOf(procedures));
@@ -48,7 +48,7 @@ export async function runCheck({ path, procedureFiles }: CheckRequest): Promise<
   return report.ok ? SOUND : VIOLATED;
 }
 
-async function checkStream(stream: Readable, merges: Merges): Promise<CheckReport> {
+async function checkStream(stream: Readable, merges: Merges): Promise<Verdict> {
   const reader = new HistoryReader();
   let checker: HistoryChecker | null = null;
   for await (const line of new ScriptBytes(stream, LINE_BYTES_MAX)) {
@@ -66,12 +66,13 @@ async function checkStream(stream: Readable, merges: Merges): Promise<CheckRepor
 }
 
 /** Formats the report as `barista check --help` documents it. */
-function formatReport({ reads, writes, states, checks, violations }: CheckReport): readonly string[] {
+function formatReport({ reads, writes, states, checks, violations, script }: Verdict): readonly string[] {
   const width = Math.max(...checks.map(({ check }) => check.length));
   const row = (check: string, looked: string, found: string): string =>
     `${check.padEnd(width)}  ${looked.padStart(12)}  ${found.padStart(10)}`;
   return [
     ...violations.map(({ check, message }) => printable(`violation ${check}: ${message}`)),
+    ...(script === undefined ? [] : describeScriptReport(script).map((line) => printable(line))),
     `history ${formatCount(reads)} reads, ${formatCount(writes)} writes, ${formatCount(states)} states`,
     row('check', 'looked at', 'violations'),
     ...checks.map(

@@ -1,5 +1,4 @@
 import { type Command, Option } from 'commander';
-import { BaristaError } from '../../base/errors.js';
 import { port } from '../option-values.js';
 import { type TlsFlags, tlsCaOption, tlsCertOption, tlsOfReplicas } from '../tls-options.js';
 import type { MasterRequest, ScriptOrigin } from './master-request.js';
@@ -10,6 +9,7 @@ interface Options extends TlsFlags {
   readonly basePort?: number;
   readonly dataDir?: string;
   readonly check?: true;
+  readonly anomalies?: true;
   readonly record?: string;
   readonly picture?: string;
   readonly pictureLines?: string;
@@ -26,11 +26,11 @@ SCRIPT, reads standard input, with a prompt in a terminal. An example:
   put ana greeting hello
   sync a b
   printStore b
-  expect greeting:hello
 
 Common options:
   --world simulated  run the replicas in one process, on virtual time
   --picture FILE     draw the run, in a .svg or .html file
+  --anomalies        name the lines that break a session guarantee
   --check            find typos and unknown names, without running the script
 
 More help:
@@ -55,7 +55,16 @@ export function addMasterCommand(program: Command, run: (request: MasterRequest)
     .option('--data-dir <dir>', 'store replica data here, in one subdirectory per run (default: in memory)')
     .addOption(tlsCertOption('replicas'))
     .addOption(tlsCaOption())
-    .option('--record <file>', 'write the history of the last simulation to this file, for `barista check`')
+    .addOption(
+      new Option(
+        '--anomalies',
+        'name the lines that break a session guarantee, on standard error; fail if that guarantee is on',
+      ).conflicts('check'),
+    )
+    .option(
+      '--record <file>',
+      'write the history of the clients, or of the last simulation, to this file, for `barista check`',
+    )
     .option('--picture <file>', 'draw the run as a space-time diagram, in a .svg or .html file')
     .option('--picture-lines <range>', 'draw only these lines of the script, such as 200-260')
     .action(async (script: string | undefined, options: Options) => {
@@ -63,14 +72,11 @@ export function addMasterCommand(program: Command, run: (request: MasterRequest)
       const settings = settingsOf(given, { basePort, dataDir, tls: tlsOfReplicas(options), web: hasDevices(script) });
       // A script may still choose the simulated world, but cannot leave it.
       if (settings.world === 'simulated') checkSettings(settings);
-      else if (options.record !== undefined) {
-        const advice = 'Add --world simulated. The script defines a simulation with simulate, at and check.';
-        throw new BaristaError('ERR_OPTION', '--record works only with simulations', { advice });
-      }
       await run({
         ...(options.record === undefined ? {} : { historyFile: options.record }),
         ...pictureOption(options.picture, options.pictureLines),
         ...(options.check && { check: true }),
+        ...(options.anomalies && { anomalies: true }),
         script: scriptOrigin(script),
         ...settings,
         given,

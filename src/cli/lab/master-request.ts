@@ -20,7 +20,9 @@ export interface MasterRequest {
   readonly given: readonly string[];
   /** True to report the script's mistakes instead of running it. */
   readonly check?: true;
-  /** The file for the history of a simulation; absent: none. */
+  /** True to judge the history of the script's clients. */
+  readonly anomalies?: true;
+  /** The file for the history; absent: none. */
   readonly historyFile?: string;
   /** Absent: the run is not drawn. */
   readonly picture?: PictureRequest;

@@ -1,23 +1,24 @@
 import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Cluster, ClusterOptions } from '../../../master/cluster.js';
+import { UNOBSERVED } from '../../../master/instrument.js';
 import { openCluster } from '../../../master/open-cluster.js';
 import type { Picture } from '../../../master/picture/picture.js';
-import { type NewRunner, newRunner, type Report, runScript } from '../../../master/runner.js';
+import { type NewRunner, type Report, runScript } from '../../../master/runner.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { printable } from '../../base/printable.js';
 import { ScriptBytes } from '../../formats/script-bytes.js';
-import type { Plan } from '../../lab/sim/plan.js';
 import { describeCrash, describeFailure } from '../failure.js';
 import { resultsBeside } from '../file-argument.js';
 import { advisedAt } from '../kv/command-advice.js';
 import { openResults, type ResultStream } from '../result-stream.js';
 import { GracefulShutdown } from '../server/graceful-shutdown.js';
-import { checkerFor, recordingCheckerFor } from './checker-for.js';
+import { checkerFor } from './checker-for.js';
 import type { MasterRequest, ScriptOrigin } from './master-request.js';
 import { type Header, readHeader } from './script-header.js';
 import { checkSettings, type RunSettings, settingsOf } from './script-options.js';
+import type { ScriptRecord } from './script-record.js';
 
 /** Runs a script or a prompt against a temporary cluster, and exits the process. */
 export async function runMaster(request: MasterRequest): Promise<void> {
@@ -35,17 +36,15 @@ export async function runMaster(request: MasterRequest): Promise<void> {
   const report = (line: number, error: BaristaError): void =>
     printError(describeFailure(`${locationOf(script, line)}: `, advisedAt('master', error)));
   let opening: Promise<Cluster> | null = null;
-  // Null until the script starts, and after the picture is saved.
-  let unsaved: Picture | null = null;
-  const savePicture = (): void => {
-    const due = unsaved;
-    unsaved = null;
-    due?.save();
+  // Empty until the script starts, and after its files are saved.
+  const unsaved: (Picture | ScriptRecord | null)[] = [];
+  const saveFiles = (): void => {
+    while (unsaved.length > 0) unsaved.shift()?.save();
   };
   const shutdown: GracefulShutdown = new GracefulShutdown(async () => {
     try {
-      // An interrupted run is drawn as far as it got.
-      savePicture();
+      // An interrupted run is drawn and recorded as far as it got.
+      saveFiles();
     } catch (thrown) {
       process.stderr.write(describeFailure('barista: ', toBaristaError(thrown)));
     }
@@ -68,27 +67,29 @@ export async function runMaster(request: MasterRequest): Promise<void> {
     if (errors.length > 0) return 2;
 
     const picture = await openPicture(request, settings.cluster, options);
-    const checking = historyFile === undefined ? checkerFor : (plan: Plan) => recordingCheckerFor(plan, historyFile);
+    const record = await openRecord(request, settings.cluster, printError);
+    const { tap, newRunner } = record?.around(picture ?? UNOBSERVED) ?? picture ?? UNOBSERVED;
     opening = openCluster(
       settings.world,
-      { ...settings.cluster, checkerFor: checking },
+      { ...settings.cluster, checkerFor: record?.checkerFor ?? checkerFor },
       {
         report: (error) => printError(describeFailure('barista: ', error)),
         warn: (message) => printError(`barista: ${message}\n`),
       },
-      picture?.tap,
+      tap,
     );
     const cluster = await opening;
-    unsaved = picture;
+    unsaved.push(picture, record);
     let status = 0;
     if (header === null) {
-      await prompt(cluster, output, printError, picture?.newRunner);
+      await prompt(cluster, output, printError, newRunner);
     } else {
       const remark = (line: number, text: string): void => printError(`${locationOf(script, line)}: ${text}\n`);
-      status = await runScript(header.body, (picture?.newRunner ?? newRunner)(cluster, output, report, remark), output);
+      status = await runScript(header.body, newRunner(cluster, output, report, remark), output);
     }
     await picture?.finish();
-    savePicture();
+    if (record !== null && request.anomalies) status = Math.max(status, await record.report(picture));
+    saveFiles();
     // The status must not say that all went well before the last result is written.
     await output.end();
     return status;
@@ -123,11 +124,21 @@ async function openPicture(
   return new Picture(picture, script.kind === 'file' ? script.path : null, cluster, options);
 }
 
+async function openRecord(
+  request: MasterRequest,
+  cluster: ClusterOptions,
+  printError: (text: string) => void,
+): Promise<ScriptRecord | null> {
+  if (request.historyFile === undefined && request.anomalies === undefined) return null;
+  const { ScriptRecord } = await import('./script-record.js');
+  return new ScriptRecord(request, cluster, printError);
+}
+
 async function prompt(
   cluster: Cluster,
   output: ResultStream,
   printError: (text: string) => void,
-  newRunner: NewRunner | undefined,
+  newRunner: NewRunner,
 ): Promise<void> {
   const [{ runPrompt }, { History, historyFile }] = await Promise.all([
     import('../../../master/prompt.js'),

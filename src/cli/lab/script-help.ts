@@ -65,7 +65,8 @@ Exit status:
          ERR_NO_MAJORITY (of a read) are results, not failures
   1      a command failed: an unknown ID, a wrong number of arguments, an
          unreachable replica (get: ERR_CONN), or a violation found by check; or
-         an expectation is not met; or the output cannot be written
+         an expectation is not met; or --anomalies finds a violation; or the
+         output cannot be written
   2      unknown command or option, or unreadable script
   128+N  terminated by signal N: 129 hang-up, 130 Ctrl-C, 141 broken pipe, 143
          SIGTERM

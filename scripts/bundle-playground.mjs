@@ -1,5 +1,5 @@
 // Bundles the playground, with its worker and its lessons, into the one file that `barista playground` serves.
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { licensesOf } from './bundle-console.mjs';
@@ -28,18 +28,16 @@ export async function bundlePlayground(root, outdir) {
       path === 'node:events' ? undefined : { path: shims },
     );
   const forBrowser = { inject: [shims], alias: { 'node:events': 'events' }, plugins: [{ name: 'node-shims', setup }] };
-  const lessons = readdirSync(join(root, 'examples/bayou'))
-    .filter((name) => name.endsWith('.txt'))
-    .sort()
-    .map((name) => read(`examples/bayou/${name}`));
+  const load = async (entry) =>
+    import(`data:text/javascript,${encodeURIComponent(await bundle(entry, { platform: 'node', format: 'esm' }))}`);
+  const lessons = (await load('lessons.ts')).lessonsIn(read('docs/start/bayou.md'), read);
   const define = {
     WORKER_CODE: JSON.stringify(await bundle('worker/main.ts', forBrowser)),
     LESSONS: JSON.stringify(lessons),
   };
   const code = await bundle('page/main.ts', { ...forBrowser, define });
   const style = await bundle('page/style.css');
-  const template = await bundle('document.ts', { platform: 'node', format: 'esm' });
-  const { documentOf } = await import(`data:text/javascript,${encodeURIComponent(template)}`);
+  const { documentOf } = await load('document.ts');
   // The file is passed on alone, so it has its own copy of the licenses.
   const licenses = [`barista\n\n${read('LICENSE')}`, ...licensesOf(root, inputs)].join('\n');
   const { version } = JSON.parse(read('package.json'));

@@ -18,7 +18,7 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const outdir = join(root, 'dist/src/bin');
 const made = changedAt(join(outdir, 'main-code.cache'));
 const SCRIPTS = ['', '-browser', '-console', '-playground'].map((name) => `scripts/bundle${name}.mjs`);
-const isDue = ['src', 'master', 'examples/bayou', 'package-lock.json', ...SCRIPTS].some(
+const isDue = ['src', 'master', 'examples/bayou', 'docs/start/bayou.md', 'package-lock.json', ...SCRIPTS].some(
   (path) => lastChange(join(root, path)) > made,
 );
 if (isDue) {

@@ -29,11 +29,23 @@ export function documentOf({ code, style, licenses, version }: Parts): string {
 <header>
 <h1>Barista playground<small>${escaped(version)}</small></h1>
 <label>Lesson <select id="lessons"><option disabled selected>Your script</option></select></label>
+<button id="next-lesson" type="button">Next lesson</button>
+<button id="discard" type="button" hidden>Delete draft</button>
 <span id="shared" role="status"></span>
+<button id="help" type="button">Commands</button>
+<button id="download-script" type="button">Download script</button>
+<button id="download-picture" type="button">Download picture</button>
 <button id="share" type="button">Copy link</button>
 </header>
+<section id="lesson" aria-label="Lesson" tabindex="0" hidden>
+<details open><summary id="lesson-title"></summary>
+<div id="lesson-text"></div>
+<details id="background"><summary>Background</summary><div id="introduction"></div></details>
+</details>
+</section>
 <section id="script" aria-label="Script and result">
 <div id="editor"></div>
+<p id="usage" tabindex="0"></p>
 <div id="controls">
 <fieldset id="guarantees"><legend>Session guarantees</legend>
 ${GUARANTEES.map((name) => `<label><input type="checkbox" value="${name}">${name}</label>`).join('\n')}
@@ -43,14 +55,19 @@ ${GUARANTEES.map((name) => `<label><input type="checkbox" value="${name}">${name
 </div>
 <div id="report" tabindex="0">
 <p id="summary" role="status"><noscript>The playground needs JavaScript.</noscript></p>
-<pre id="notes"></pre>
+<pre id="added"></pre>
 <div id="problems"></div>
 <button id="replay" type="button" hidden>Write the schedule into the script</button>
+<pre id="notes"></pre>
 <details open><summary>Output</summary><pre id="output"></pre></details>
 </div>
 </section>
 <main id="diagram" tabindex="0" aria-label="Space-time diagram"></main>
 ${STATE_PANE}
+<dialog id="commands" aria-label="Commands">
+<form method="dialog"><button>Close</button></form>
+<dl id="command-list" tabindex="0"></dl>
+</dialog>
 <script>${script}</script>
 <template id="licenses">${escaped(licenses)}</template>
 </html>

@@ -31,8 +31,11 @@ describe.skipIf(!hasChromium)('the playground', () => {
     rmSync(folder, { recursive: true });
   });
 
-  async function open(fragment = '', url = pathToFileURL(join(folder, 'p.html')).href) {
-    const page = await browser.newPage({ viewport: { width: 1440, height: 900 }, offline: url.startsWith('file:') });
+  async function open(fragment = '', url = pathToFileURL(join(folder, 'p.html')).href, shared = null) {
+    const context =
+      shared ??
+      (await browser.newContext({ viewport: { width: 1440, height: 790 }, offline: url.startsWith('file:') }));
+    const page = await context.newPage();
     page.setDefaultTimeout(120_000);
     const faults = [];
     page.on('pageerror', (error) => faults.push(error.message));
@@ -42,7 +45,7 @@ describe.skipIf(!hasChromium)('the playground', () => {
       (request) => request.url().startsWith('blob:') || request.url() === url || faults.push(request.url()),
     );
     onTestFinished(async () => {
-      await page.close();
+      await (shared === null ? context : page).close();
       expect(faults).toEqual([]);
     });
     await page.goto(url + fragment);
@@ -68,7 +71,7 @@ describe.skipIf(!hasChromium)('the playground', () => {
       [1440, 'dark'],
       [1440, 'light'],
     ]) {
-      await page.setViewportSize({ width, height: 900 });
+      await page.setViewportSize({ width, height: 790 });
       await page.emulateMedia({ colorScheme });
       if (PICTURES !== undefined)
         await page.screenshot({ path: `${PICTURES}/${name}-${width}-${colorScheme}.png`, fullPage: true });
@@ -108,14 +111,14 @@ describe.skipIf(!hasChromium)('the playground', () => {
 
   test('shows the schedule that breaks a script once its guarantee is off', async () => {
     const { page, read } = await open();
-    await page.selectOption('#lessons', { label: '6. Read-your-writes' });
+    expect(await read('lesson')).toMatch(/6\. Read-your-writes.*Try:/s);
     await page.click('#explore');
     expect(await read('summary')).toContain('passes under 200 schedules');
     await page.getByRole('checkbox', { name: 'read-your-writes' }).uncheck();
-    await page.click('#explore');
-    expect(await read('notes')).toBe('before line 8: sync counter terrace');
+    expect(await read('added')).toBe('before line 8: sync counter terrace');
     expect(await read('current')).toBe('After line 15: get ana table-1');
     expect(await read('diagram')).toContain('added by the schedule');
+    expect(await read('problems')).toContain('ana does not read its own write of line 8');
     await audit(page, 'broken');
     await page.click('#replay');
     expect(await read('problems')).toContain('+ table-1:espresso');
@@ -131,7 +134,7 @@ describe.skipIf(!hasChromium)('the playground', () => {
     await page.keyboard.type('printSt');
     await page.getByRole('option', { name: /printStore/ }).click();
     await page.keyboard.type(' k');
-    await page.getByRole('option', { name: 'kitchen' }).waitFor();
+    await page.getByRole('option', { name: 'kitchen', exact: true }).waitFor();
     expect(await read('problems')).toMatch(/^Line 2ERR_UNKNOWN_ID/);
     expect((await page.locator('.cm-lintRange-error').allTextContents()).join('')).toBe('printStore k');
     await audit(page, 'completion');
@@ -151,6 +154,103 @@ describe.skipIf(!hasChromium)('the playground', () => {
     await page.goBack();
     await expect.poll(() => read('output')).toBe(`k:${value}`);
     expect(await (await open(fragmentOf(JOINS).slice(0, -4))).read('summary')).toContain('damaged');
+  });
+
+  test('has every change of every lesson in view, and every replica in reach on a phone', async () => {
+    const { page, read } = await open('#lesson=1');
+    const areChangesInView = () => {
+      const seen = [];
+      for (const next = document.getElementById('next'); next.ariaDisabled !== 'true'; ) {
+        next.click();
+        for (const item of document.querySelectorAll('#replicas .new')) {
+          const { left, top, bottom } = item.getBoundingClientRect();
+          seen.push([top + 2, bottom - 2].every((y) => item.contains(document.elementFromPoint(left + 4, y))));
+        }
+      }
+      return [...new Set(seen)];
+    };
+    for (let lesson = 1; lesson <= 13; lesson++) {
+      if (lesson > 1) await page.click('#next-lesson');
+      expect(await read('lesson-title')).toMatch(`${lesson}. `);
+      expect(await read('lesson')).not.toMatch(/[`*|]|\]\(|^- /m);
+      expect(await page.evaluate(areChangesInView), `lesson ${lesson}`).toEqual([true]);
+    }
+
+    const puts = [...'abcdefgh'].map((key) => `put c ${key} 1\nstabilize\n`).join('');
+    const wide = await open(fragmentOf(`joinServers s1..s6\njoinClient c s6\n${puts}`));
+    await wide.read('summary');
+    expect(await wide.page.evaluate(areChangesInView)).toEqual([true]);
+    await audit(wide.page, 'folded');
+
+    await wide.page.setViewportSize({ width: 360, height: 640 });
+    await wide.page.click('#previous');
+    for (let i = 1; i <= 6; i++) {
+      await wide.page.locator('#names').getByText(`s${i}`, { exact: true }).click();
+      await wide.page.click(`[data-replica=s${i}]`);
+    }
+  });
+
+  test('plays a run, explains commands, and downloads the script and its picture', async () => {
+    const { page, read } = await open(fragmentOf(JOINS));
+    await read('summary');
+    await page.click('#play');
+    await page.getByText('After line 3').waitFor();
+    expect([await read('play'), await read('usage')]).toEqual(['Play', expect.stringMatching(/^put CLIENT KEY/)]);
+
+    const saved = async (id) => {
+      const [download] = await Promise.all([page.waitForEvent('download'), page.click(id)]);
+      return readFileSync(await download.path(), 'utf8');
+    };
+    expect(await saved('#download-script')).toBe(JOINS);
+    expect(await saved('#download-picture')).toMatch(/^<\?xml.*put c k 1/s);
+    await page.click('#help');
+    expect(await read('commands')).toContain('sync FROM TO');
+    await audit(page, 'commands');
+  });
+
+  test('keeps the drafts of closed tabs, each under one address', async () => {
+    const first = await open();
+    const tab = (fragment) => open(fragment, undefined, first.page.context());
+    const addresses = [];
+    await first.read('summary');
+    first.page.on('framenavigated', (frame) => addresses.push(frame.url()));
+    await first.write(`${JOINS}put c k `);
+    await first.page.keyboard.type('typed\nget c k ', { delay: 50 });
+    expect(addresses).toHaveLength(1);
+    await first.page.close();
+
+    const [second, third] = [await tab(''), await tab('')];
+    expect(await second.read('output')).toBe('k:typed');
+    await second.write('# second');
+    await third.page.locator('option', { hasText: 'second' }).waitFor({ state: 'attached' });
+    await third.write('# third');
+    const linked = await tab(fragmentOf(`${JOINS}get c k`));
+    expect(await linked.read('output')).toBe('k:1');
+    await linked.write('# linked');
+    expect(await linked.read('lessons optgroup')).toMatch(/linked.*third.*second/);
+
+    linked.page.once('dialog', (dialog) => dialog.accept());
+    await linked.page.click('#discard');
+    expect(await linked.read('lessons optgroup')).toMatch(/^Draft: third.*second/);
+    expect(await (await open(new URL(addresses[0]).hash)).read('summary')).toContain('Copy link');
+  });
+
+  test('says when its storage is full, and Back still restores the script', async () => {
+    const { page, read, write } = await open();
+    await page.evaluate(() => {
+      for (let size = 2 ** 23; size >= 1; size /= 2) {
+        try {
+          localStorage.setItem(`${size}`, 'x'.repeat(size));
+        } catch {
+          // A smaller item may still fit.
+        }
+      }
+    });
+    await write(`${JOINS}get c k`);
+    expect(await read('shared')).toContain('Not saved');
+    await page.click('#next-lesson');
+    await page.goBack();
+    await expect.poll(() => read('output')).toBe('k:1');
   });
 
   test('stops an endless script, on request and on an edit', async () => {
@@ -184,6 +284,15 @@ describe.skipIf(!hasChromium)('the playground', () => {
     expect(await (await open('', url)).read('summary')).toContain('passes');
     expect((await barista('playground', '--port', port)).exitCode).toBe(1);
     expect((await barista('playground', '--out', folder)).exitCode).toBe(2);
+
+    const second = barista('playground');
+    onTestFinished(async () => void (second.kill() && (await second)));
+    expect(String(await once(second.stdout, 'data'))).not.toContain(url);
+    second.kill();
+    expect((await second).stderr).toContain('7095 is in use');
+    // Another program on this machine may have the default port.
+    server.kill();
+    expect(port === '7095').toBe((await server).stderr === '');
   });
 
   test('has the viewer of barista test, whose picture opens at the failure', async () => {

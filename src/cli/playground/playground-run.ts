@@ -1,10 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { checkPictureFile, writePictureFile } from '../../../master/picture/picture-file.js';
+import type { BaristaError } from '../../base/errors.js';
 import { printable } from '../../base/printable.js';
 import { listenAt } from '../../net/listen.js';
 import { resultsBeside } from '../file-argument.js';
-import type { PlaygroundRequest } from './playground-command.js';
+import { PLAYGROUND_PORT, type PlaygroundRequest } from './playground-command.js';
 
 /** True if scripts/bundle.mjs has bundled the command line, beside the page. */
 declare const IS_BUNDLED: true | undefined;
@@ -26,7 +27,14 @@ export async function runPlayground({ port, out }: PlaygroundRequest): Promise<v
     else response.writeHead(404).end();
   });
   server.maxConnections = CONNECTIONS_MAX;
-  const bound = await listenAt(server, { host: '127.0.0.1', port });
+  const host = '127.0.0.1';
+  const bound = await listenAt(server, { host, port: port ?? PLAYGROUND_PORT }).catch((error: BaristaError) => {
+    if (port !== undefined || error.code !== 'ERR_PORT_IN_USE') throw error;
+    process.stderr.write(
+      `barista: port ${PLAYGROUND_PORT} is in use, perhaps by another playground, so this one takes a free port.\n  A browser keeps its drafts for each port. To find them again, choose one with --port.\n`,
+    );
+    return listenAt(server, { host, port: 0 });
+  });
   process.stdout.write(
     `Open the playground in a browser:\n  http://127.0.0.1:${bound.port}/\n\nPress Ctrl-C to stop.\n`,
   );

@@ -1,29 +1,36 @@
-import { setDiagnostics } from '@codemirror/lint';
+import { type Diagnostic, setDiagnostics } from '@codemirror/lint';
 import { EditorView } from '@codemirror/view';
 import type { Viewer } from '../../../master/picture/viewer.js';
 import { createEditor } from '../../console/page/editor.js';
-import type { Outcome } from '../messages.js';
-import { fragmentOf, scriptIn } from './address.js';
+import { type Lesson, NO_RESULT, type Outcome, type Problem } from '../messages.js';
+import { fragmentOf } from './address.js';
 import { withGuarantees } from './guarantees.js';
+import { showCommands, showUsage } from './help.js';
 import { byId, showOutcome, showStatus } from './report.js';
 import { SCRIPT_LANGUAGE } from './script-language.js';
 import { ScriptWorker } from './script-worker.js';
+import { Workspace } from './workspace.js';
 
 declare const viewer: Viewer;
-/** The bundle of the worker, and the scripts of the menu. The build defines both. */
+/** The bundle of the worker, and the lessons. The build defines both. */
 declare const WORKER_CODE: string;
-declare const LESSONS: readonly string[];
+declare const LESSONS: readonly Lesson[];
 
 const SCHEDULES = 200;
-/** Browsers limit the rate at which a page may change its address. */
-const ADDRESS_DELAY_MS = 350;
+/** The problems that the editor underlines. */
+const SEVERITIES: Partial<Record<Problem['kind'], Diagnostic['severity']>> = {
+  failure: 'error',
+  anomaly: 'warning',
+  varies: 'info',
+};
 
-const menu = byId<HTMLSelectElement>('lessons');
 const switches = [...byId('guarantees').querySelectorAll('input')];
 let replay: string | null = null;
+let still: string | null = null;
 /** True while the script is as it was opened. Only then may a failure move the cursor. */
 let isFresh = true;
-let addressTimer = 0;
+/** What is changing the editor's text. */
+let cause: 'user' | 'switch' | 'load' = 'user';
 
 const worker = new ScriptWorker(WORKER_CODE, {
   progress(runs) {
@@ -32,20 +39,22 @@ const worker = new ScriptWorker(WORKER_CODE, {
   outcome(outcome, { schedules }) {
     for (const box of switches) box.checked = outcome.guarantees.includes(box.value);
     show(outcome);
-    const failing = outcome.problems[0]?.line ?? null;
+    const failing = outcome.problems.find(({ kind }) => kind in SEVERITIES)?.line ?? null;
     if (failing !== null && (isFresh || schedules > 0)) goTo(failing);
     viewer.showLine(cursorLine());
   },
-  aborted: (summary) =>
-    show({ status: 'unchecked', summary, problems: [], notes: [], output: [], view: null, replay: null }),
+  aborted: (summary) => show({ status: 'unchecked', summary, ...NO_RESULT }),
 });
 
 const { view, update } = createEditor(byId('editor'), 'Script', '', onEdit, [
   SCRIPT_LANGUAGE,
   EditorView.updateListener.of(({ selectionSet, docChanged }) => {
+    if (selectionSet || docChanged) showUsage(view.state.doc.line(cursorLine()).text);
     if (selectionSet && !docChanged) viewer.showLine(cursorLine());
   }),
 ]);
+
+const workspace = new Workspace(LESSONS, { text: script, load, refuse: (reason) => worker.stop(reason) });
 
 function script(): string {
   return view.state.doc.toString();
@@ -67,12 +76,13 @@ function goTo(line: number): void {
 }
 
 function show(outcome: Omit<Outcome, 'kind' | 'guarantees'>): void {
-  ({ replay } = outcome);
+  ({ replay, still } = outcome);
   showOutcome(outcome, goTo);
-  const diagnostics = outcome.problems.flatMap(({ line, text }) => {
-    if (line === null) return [];
+  const diagnostics = outcome.problems.flatMap(({ kind, line, text }) => {
+    const severity = SEVERITIES[kind];
+    if (line === null || severity === undefined) return [];
     const { from, to } = view.state.doc.line(line);
-    return { from, to, severity: 'error', message: text } as const;
+    return { from, to, severity, message: text };
   });
   view.dispatch(setDiagnostics(view.state, diagnostics));
 }
@@ -88,42 +98,32 @@ function run(schedules: number): void {
 
 function onEdit(text: string): void {
   isFresh = false;
-  menu.selectedIndex = LESSONS.indexOf(text) + 1;
-  byId('shared').textContent = '';
-  clearTimeout(addressTimer);
-  addressTimer = window.setTimeout(saveAddress, ADDRESS_DELAY_MS);
-  run(0);
+  if (cause !== 'load') workspace.edited(text, cause === 'switch');
+  if (cause === 'user') run(0);
 }
 
-function saveAddress(): void {
-  history.replaceState(null, '', fragmentOf(script()) ?? '#');
+function replace(text: string, by: typeof cause): void {
+  cause = by;
+  update(text, false);
+  cause = 'user';
 }
 
 function load(text: string): void {
-  if (text === script()) onEdit(text);
-  else update(text, false);
+  replace(text, 'load');
+  run(0);
   goTo(1);
   byId('diagram').scrollTop = 0;
   isFresh = true;
 }
 
-/** Replaces the script. The browser's Back button restores it. */
-function open(text: string): void {
-  saveAddress();
-  history.pushState(null, '', fragmentOf(text));
-  load(text);
-}
-
-function loadAddress(): void {
-  const text = location.hash === '' ? (LESSONS[0] as string) : scriptIn(location.hash);
-  if (text !== null) return load(text);
-  clearTimeout(addressTimer);
-  worker.stop('This link is damaged or incomplete. Ask for the whole link, or choose a lesson.');
+function download(name: string, type: string, content: string): void {
+  const href = URL.createObjectURL(new Blob([content], { type }));
+  Object.assign(document.createElement('a'), { href, download: name }).click();
+  URL.revokeObjectURL(href);
 }
 
 async function share(): Promise<string> {
-  saveAddress();
-  if (location.hash === '') return 'The script is too large for a link.';
+  if (!workspace.putIntoAddress()) return 'The script is too large for a link.';
   try {
     await navigator.clipboard.writeText(location.href);
     return 'Copied.';
@@ -132,22 +132,26 @@ async function share(): Promise<string> {
   }
 }
 
-menu.append(...LESSONS.map((text, i) => new Option(`${i + 1}. ${/^# ([^:]+)/.exec(text)?.[1]}`)));
-menu.onchange = () => open(LESSONS[menu.selectedIndex - 1] ?? script());
-byId('guarantees').onchange = () => {
+byId('guarantees').onchange = ({ target }) => {
   const chosen = switches.filter(({ checked }) => checked).map(({ value }) => value);
   const line = cursorLine();
-  update(withGuarantees(script(), chosen), false);
+  replace(withGuarantees(script(), chosen), 'switch');
   goTo(line);
+  // The loss of a guarantee may show only under another schedule.
+  run((target as HTMLInputElement).checked ? 0 : SCHEDULES);
 };
 byId('explore').onclick = () => run(SCHEDULES);
 byId('stop').onclick = () => {
   if (byId('report').dataset['status'] === 'running') worker.stop('Stopped. Edit the script to run it again.');
 };
-byId('replay').onclick = () => open(replay ?? script());
+byId('replay').onclick = () => workspace.open(fragmentOf(replay ?? script()) ?? location.hash);
+byId('help').onclick = showCommands;
+byId('download-script').onclick = () => download('script.txt', 'text/plain', script());
+byId('download-picture').onclick = () => {
+  if (still !== null) download('script.svg', 'image/svg+xml', still);
+};
 byId('share').onclick = async () => {
   byId('shared').textContent = await share();
 };
 viewer.onStep = goTo;
-addEventListener('hashchange', loadAddress);
-loadAddress();
+workspace.loadAddress();

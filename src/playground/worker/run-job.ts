@@ -1,24 +1,20 @@
 import { Drawing, rangeAround } from '../../../master/picture/drawing.js';
-import { explore } from '../../../master/testing/explore.js';
 import { idleCompactions, idleOptions } from '../../../master/testing/idle.js';
-import { type Failure, failedLines, failureOf, firstLineOf, judge, mistakeAt } from '../../../master/testing/judge.js';
+import { type Failure, failedLines, failureOf } from '../../../master/testing/judge.js';
 import { DIFF_LINES_MAX, FAILURES_SHOWN_MAX } from '../../../master/testing/limits.js';
-import { linesOf, type Played, play, sourceOf } from '../../../master/testing/play.js';
+import { linesOf, sourceOf } from '../../../master/testing/play.js';
 import { describeSchedule, replayOf } from '../../../master/testing/replay.js';
-import { optionsOf, type Schedule, Schedules, withSteps } from '../../../master/testing/schedule.js';
+import { optionsOf, type Schedule, Schedules } from '../../../master/testing/schedule.js';
 import { hasChecks, linesWith, type TestScript, wordsIn } from '../../../master/testing/test-script.js';
-import { BaristaError } from '../../base/errors.js';
-import { advisedAt } from '../../cli/kv/command-advice.js';
 import { readHeader } from '../../cli/lab/script-header.js';
 import { settingsOf } from '../../cli/lab/script-options.js';
 import type { ScriptLine } from '../../formats/script-source.js';
-import type { Plan } from '../../lab/sim/plan.js';
-import { checkPlan, type PlanChecker } from '../../lab/sim/verdict.js';
-import { type Job, type Outcome, type Problem, RUN_MS_MAX } from '../messages.js';
+import { describeUnjudged, nameLines } from '../../lab/check/script-report.js';
+import { type Job, NO_RESULT, type Outcome } from '../messages.js';
+import { type Searched, search } from './search.js';
+import { needsProcesses, problemOf, type Trial, tryUnder } from './trial.js';
 
-type Shown = Pick<Outcome, 'output' | 'view'>;
-
-/** Tests a script as `barista test --world simulated` does, and draws it. */
+/** Runs a script on simulated replicas, judges its expectations and its history, and draws it. */
 export async function runJob({ text, schedules: count, room }: Job, onRun: (runs: number) => void): Promise<Outcome> {
   const typed = text.split('\n').map((line, i): ScriptLine => ({ kind: 'text', number: i + 1, text: line }));
   const { options, errors, body } = await readHeader(
@@ -27,99 +23,107 @@ export async function runJob({ text, schedules: count, room }: Job, onRun: (runs
   );
   const script: TestScript = { path: 'the playground', lines: await linesOf(body), options, out: null, err: null };
   const { cluster } = settingsOf(options, {});
-  const outcome = (
-    summary: string,
-    failures: readonly Failure[],
-    shown: Shown,
-    notes: readonly string[] = [],
-  ): Outcome => ({
-    kind: 'outcome',
-    status: failures.length > 0 ? 'failed' : hasChecks(script) ? 'passed' : 'unchecked',
-    summary,
-    problems: failures.slice(0, FAILURES_SHOWN_MAX).map(problemOf),
-    notes: [...notes, ...idleCompactions(script.lines, cluster)],
-    guarantees: cluster.guarantees,
-    replay: null,
-    output: shown.output,
-    view: shown.view,
-  });
+  const common = { kind: 'outcome', guarantees: cluster.guarantees } as const;
   const invalid = [
     ...errors.map(({ line, error }) => failureOf(line, error)),
     ...linesWith(typed, 'options').flatMap(unsupported),
   ];
-  if (invalid.length > 0)
-    return outcome('The script cannot run with these options.', invalid, { output: [], view: null });
-
-  const written = await draw(room, script, []);
-  const failures = [
-    ...judge(script, written),
-    ...idleOptions(script.lines, options, cluster).map((it) => mistakeAt(null, it)),
-  ];
-  if (failures.length > 0) {
-    const range = rangeAround(firstLineOf(failures), typed.length);
-    const summary = count === 0 ? 'The script fails.' : 'The script fails as written, with no step added.';
-    return outcome(summary, failures, range === null ? written : await draw(room, script, [], firstLineOf(failures)));
+  if (invalid.length > 0) {
+    const problems = invalid.slice(0, FAILURES_SHOWN_MAX).map((it) => problemOf(it, 'failure'));
+    return {
+      ...NO_RESULT,
+      ...common,
+      status: 'failed',
+      summary: 'The script cannot run with these options.',
+      problems,
+    };
   }
-  if (!hasChecks(script)) return outcome('The script checks nothing. Add an expect line.', [], written);
-  if (count === 0) return outcome('The script passes as written. Explore tries other schedules.', [], written);
 
-  const schedules = new Schedules(script.lines, failedLines(written), cluster);
+  let drawing = drawingOf(script, [], 0);
+  const written = await tryUnder(script, [], drawing);
+  const schedules =
+    count > 0 && written.finding !== 'failure'
+      ? new Schedules(script.lines, failedLines(written.played), cluster)
+      : null;
   let runs = 0;
-  const found = await explore(script, schedules, count, (schedule) => {
+  const run = (schedule: Schedule): Promise<Trial> => {
     onRun(++runs);
-    return playUnder(script, schedule);
-  });
-  if (found === null)
-    return outcome(`The script passes under ${count} schedules.`, [], written, schedules.coverage.describe());
-  const shown = await draw(room, script, found.schedule, firstLineOf(found.failures));
-  const summary = `Schedule ${found.seed} breaks the script. It adds:`;
-  const { lines } = replayOf(script, found, [...options, '--world', 'simulated', ...optionsOf(found.schedule)]);
+    return tryUnder(script, schedule);
+  };
+  const searched =
+    schedules === null ? { best: written, seed: 0, varying: [] } : await search(written, schedules, count, run);
+
+  const { best, seed, varying } = searched;
+  const { schedule, problems } = best;
+  const line = best.finding === 'nothing' ? 0 : (problems.find((it) => it.line !== null)?.line ?? 0);
+  if (seed > 0 || rangeAround(line, typed.length) !== null) {
+    drawing = drawingOf(script, schedule, line);
+    await tryUnder(script, schedule, drawing);
+  }
+
+  const found = { seed, schedule, failures: [] };
+  const replayOptions = [...options, '--world', 'simulated', ...optionsOf(schedule)];
   return {
-    ...outcome(summary, found.failures, shown, describeSchedule(found).slice(0, DIFF_LINES_MAX)),
-    replay: lines.join('\n'),
+    ...common,
+    ...verdictOf(searched, count, hasChecks(script)),
+    problems: problems.slice(0, FAILURES_SHOWN_MAX),
+    added: describeSchedule(found).slice(0, DIFF_LINES_MAX),
+    notes: [
+      ...(varying.length > 0 ? [`The output of ${nameLines(varying)} depends on the schedule.`] : []),
+      ...idleOptions(script.lines, options, cluster),
+      ...idleCompactions(script.lines, cluster),
+      ...describeUnjudged(best.report),
+      ...(seed === 0 ? (schedules?.coverage.describe() ?? []) : []),
+    ],
+    output: best.played.output,
+    view: drawing.view(room),
+    still: drawing.render(0, 'svg'),
+    replay: seed === 0 ? null : replayOf(script, found, replayOptions).lines.join('\n'),
   };
 }
 
+function verdictOf(
+  { best: { finding, report }, seed, varying }: Searched,
+  count: number,
+  hasExpectations: boolean,
+): Pick<Outcome, 'status' | 'summary'> {
+  if (finding === 'failure') {
+    const asWritten = count === 0 ? 'The script fails.' : 'The script fails as written, with no step added.';
+    return { status: 'failed', summary: seed === 0 ? asWritten : `Schedule ${seed} breaks the script. It adds:` };
+  }
+  if (finding === 'varies')
+    return { status: 'varies', summary: `No anomaly, but the output depends on the schedule. Schedule ${seed} adds:` };
+  if (finding !== 'nothing') {
+    const names = [...new Set(report.anomalies.map(({ guarantee }) => guarantee))].join(' and ');
+    const what = `an anomaly that ${names} would have prevented.`;
+    const luck = finding === 'latent' ? ' The output does not show it.' : '';
+    return {
+      status: 'anomaly',
+      summary: seed === 0 ? `The run has ${what}${luck}` : `Schedule ${seed} has ${what} It adds:`,
+    };
+  }
+
+  const scope = count === 0 ? 'as written. Explore tries other schedules.' : `under ${count} schedules.`;
+  if (hasExpectations) return { status: 'passed', summary: `The script passes ${scope}` };
+  if (report.served === 0)
+    return {
+      status: 'unchecked',
+      summary: "There is nothing to judge. Add a client's put and get, or an expect line.",
+    };
+  if (varying.length > 0)
+    return { status: 'varies', summary: `No anomaly ${scope} Some output depends on the schedule.` };
+  return { status: 'passed', summary: `No anomaly ${scope}` };
+}
+
 /** The picture of a long script has the lines around `line`. */
-async function draw(room: number, script: TestScript, schedule: Schedule, line = 0): Promise<Played & Shown> {
+function drawingOf(script: TestScript, schedule: Schedule, line: number): Drawing {
   const options = [...script.options, ...optionsOf(schedule)];
-  const title = schedule.length === 0 ? 'The script as written' : 'The script with the schedule that breaks it';
+  const title = schedule.length === 0 ? 'The script as written' : 'The script under another schedule';
   const range = rangeAround(line, script.lines.length);
-  const drawing = new Drawing('html', { title, options, range, cluster: settingsOf(options, {}).cluster });
-  return { ...(await playUnder(script, schedule, drawing)), view: drawing.view(room) };
-}
-
-function playUnder({ lines, options }: TestScript, schedule: Schedule, drawing?: Drawing): Promise<Played> {
-  return play(withSteps(lines, schedule), {
-    world: 'simulated',
-    cluster: { ...settingsOf([...options, ...optionsOf(schedule)], {}).cluster, checkerFor },
-    // The page ends the worker before this.
-    timeLimitMs: 2 * RUN_MS_MAX,
-    stop: new AbortController().signal,
-    drawing,
-  });
-}
-
-async function checkerFor({ sql }: Plan): Promise<PlanChecker> {
-  if (sql === 'on') throw needsProcesses('a simulation with SQL');
-  return checkPlan;
+  return new Drawing('html', { title, options, range, cluster: settingsOf(options, {}).cluster });
 }
 
 function unsupported(line: ScriptLine): readonly Failure[] {
   const [option] = /--procedures|--world[ =]processes/.exec(wordsIn(line)?.join(' ') ?? '') ?? [];
   return option === undefined ? [] : [failureOf(line.number, needsProcesses(option))];
-}
-
-function needsProcesses(what: string): BaristaError {
-  const advice = 'Save the script, and run it with barista test.';
-  return new BaristaError('ERR_OPTION', `${what} needs real processes and files, which a page does not have`, {
-    advice,
-  });
-}
-
-function problemOf({ line, message, details, error }: Failure): Problem {
-  return {
-    line,
-    text: [message, ...(error === undefined ? [] : [advisedAt('master', error).advice]), ...details].join('\n'),
-  };
 }

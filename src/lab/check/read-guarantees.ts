@@ -108,7 +108,9 @@ class SessionCheck {
     const { key, found, expires } = read;
     const needs = this.#needsOf(key);
     if (found !== null && read.basis.length === 0) needs.basis.clear();
-    for (const write of read.basis)
+    // A result of several writes adds to what the session has read, and does not replace it.
+    const kept = read.basis.length > 0 && needs.found?.operation != null && !needs.isFoundReplaced ? [needs.found] : [];
+    for (const write of [...kept, ...read.basis])
       needs.basis.set(write.origin, this.#later(needs.basis.get(write.origin) ?? null, write));
 
     if (found === null) {

@@ -23,6 +23,8 @@ section { padding: 10px 12px; border: 1px solid var(--rule); border-radius: 8px;
 .listing { display: grid; grid-template-columns: 54px minmax(0, 1fr); margin-top: 3px; }
 .listing > :not(h3) { grid-column: 2; } .listing small { margin-left: 14px; }
 .folded section:not(.changed), .folded .listing:not(:has(.new)), #replicas.folded li:not(.new) { display: none; }
+#fit { grid-column: 1 / -1; } #fit[aria-pressed="true"] { border-color: var(--write); color: var(--write); }
+.fitted svg { max-width: 100%; height: auto; }
 #unfold { margin: 0 8px 8px; } #play { min-width: 64px; }
 h2 { margin: 0; font-size: 14px; } h3 { margin: 0; font-size: 12px; }
 small { margin-left: 8px; color: var(--note); font: 12px system-ui, sans-serif; }
@@ -43,6 +45,7 @@ export const STATE_PANE = `<aside aria-label="State of the replicas and clients"
 <button id="play" type="button">Play</button>
 <button id="next" type="button">Next →</button>
 <input id="position" type="range" min="0" max="0" value="0" aria-label="Step">
+<button id="fit" type="button" aria-pressed="false" hidden>Fit all replicas into the picture</button>
 <p id="current" aria-live="polite"></p>
 <p class="hint">Keys: ← → or k j, Home, End. Click a row to go there. + marks a new entry.</p>
 <noscript><p>Stepping needs JavaScript.</p></noscript>
@@ -133,6 +136,12 @@ function revealChanges() {
   else if (bottom > view.bottom) pane.scrollTop += Math.min(top - view.top, bottom - view.bottom);
 }
 
+// A phone has no scroll bars, so nothing else would reveal the replicas beyond its edge.
+function offerFit() {
+  const { scrollWidth, clientWidth, classList } = byId('diagram');
+  byId('fit').hidden = scrollWidth <= clientWidth && !classList.contains('fitted');
+}
+
 function fold(isFolded) {
   byId('replicas').classList.toggle('folded', isFolded);
   byId('unfold').hidden = !isFolded;
@@ -150,6 +159,7 @@ function show(index, scrolls = true) {
   byId('next').setAttribute('aria-disabled', at === steps.length - 1);
   byId('cursor').setAttribute('y', top);
   byId('cursor').setAttribute('height', bottom - top);
+  offerFit();
   const before = replicasAfter(at - 1);
   fold(false);
   byId('replicas').replaceChildren(...[...replicasAfter(at)].map(([id, replica]) => card(replica, before.get(id))));
@@ -195,6 +205,11 @@ const viewer = {
 
 byId('previous').onclick = () => go(at - 1);
 byId('play').onclick = () => (player === 0 ? play(at >= steps.length - 1 ? 0 : at + 1) : pause());
+byId('fit').onclick = () => {
+  byId('fit').setAttribute('aria-pressed', byId('diagram').classList.toggle('fitted'));
+  show(at);
+};
+addEventListener('resize', offerFit);
 byId('unfold').onclick = () => fold(false);
 byId('next').onclick = () => go(at + 1);
 byId('position').oninput = (event) => go(Number(event.target.value));

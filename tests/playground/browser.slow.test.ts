@@ -188,6 +188,8 @@ describe.skipIf(!hasChromium)('the playground', () => {
       await wide.page.locator('#names').getByText(`s${i}`, { exact: true }).click();
       await wide.page.click(`[data-replica=s${i}]`);
     }
+    await wide.page.click('#fit');
+    expect(await wide.page.locator('#diagram').evaluate((it) => it.scrollWidth)).toBe(360);
   });
 
   test('plays a run, explains commands, and downloads the script and its picture', async () => {

@@ -72,7 +72,7 @@ export async function runJob({ text, schedules: count, room }: Job, onRun: (runs
       ...(varying.length > 0 ? [`The output of ${nameLines(varying)} depends on the schedule.`] : []),
       ...idleOptions(script.lines, options, cluster),
       ...idleCompactions(script.lines, cluster),
-      ...describeUnjudged(best.report),
+      ...describeUnjudged(best.report).map((text) => `Anomalies ${text}`),
       ...(seed === 0 ? (schedules?.coverage.describe() ?? []) : []),
     ],
     output: best.played.output,

@@ -17,6 +17,12 @@ test.each([
   [`increment x k 1;increment y k 2;${MOVE};get x k`, 'read-your-writes', 8, 4],
   [`batch x "put j 1" "put k 1";${MOVE};get x k`, 'read-your-writes', 7, 4],
   [`joinClient z a;increment z k 1;increment y k 2;sync b a;get x k;${MOVE};get x k`, 'monotonic-reads', 11, 5],
+  [
+    `joinClient z a;append z k 1;put y k 1;increment y k 1;get x k;sync b a;get x k;${MOVE};get x k`,
+    'monotonic-reads',
+    13,
+    5,
+  ],
   [`joinClient z a;delete z k;get x k;${MOVE};put x j 1`, 'writes-follow-reads', 9, 5],
   [`put x k 1;${MOVE};put x j 1`, 'monotonic-writes', 7, 4],
 ])('%s breaks %s', async (text, guarantee, line, cause) => {

@@ -5,6 +5,7 @@ import { judged } from '../../master/judged.js';
 import { isLong } from '../../support/length.js';
 
 const RUNS = { numRuns: isLong ? 5_000 : 500 };
+const LIMIT = { timeout: 1_800_000 };
 const JOINS = ['joinServers a b c', 'joinClient x a', 'joinClient y b'];
 const CHOICES = { C: ['x', 'x', 'y'], K: ['k', 'k', 'l'], S: ['a', 'b', 'c'], T: ['a', 'b', 'c'], V: ['1', '2'] };
 
@@ -72,7 +73,7 @@ function scriptsOf(forms) {
 }
 
 // Both runs are the same up to the first refusal, so the sessions are an oracle that shares no code with the checker.
-test('the first anomaly is at the line that its guarantee refuses', async () => {
+test('the first anomaly is at the line that its guarantee refuses', LIMIT, async () => {
   const met = new Set();
   const property = fc.asyncProperty(scriptsOf(PLAIN), async (script) => {
     const { anomalies } = await judged(script, ['--guarantees', 'none']);
@@ -86,7 +87,7 @@ test('the first anomaly is at the line that its guarantee refuses', async () => 
   expect(met.size).toBe(4);
 });
 
-test('faults, clocks, compaction and devices cause no false violation', async () => {
+test('faults, clocks, compaction and devices cause no false violation', LIMIT, async () => {
   const property = fc.asyncProperty(
     scriptsOf([...PLAIN, ...PLAIN, ...ROUGH]),
     fc.subarray(OPTIONS),

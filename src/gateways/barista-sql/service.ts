@@ -77,7 +77,7 @@ export class BaristaSql {
   async #open(params: ConnectionParams & { readonly client_id: string }, receivedAt: number): Promise<Content> {
     const { client_id, password = null, user, database } = params;
     checkText(password ?? '');
-    const login = { ...this.#loginOf(params), password };
+    const login = { ...this.#loginOf({ ...params, user: user ?? DEFAULT_USER }), password };
     const name = nameOf(client_id, login);
     const known = this.#sessions.get(name);
     const session = known?.login.password === password ? known : this.#begin(client_id, login);
@@ -141,7 +141,11 @@ export class BaristaSql {
   #loginOf({ client_id, user, database }: Connection): Login {
     for (const text of [client_id, user, database]) checkText(text ?? '');
     const isWhole = user !== undefined && database !== undefined;
-    const known = isWhole ? undefined : [...this.#sessions.values()].find(({ id }) => id === client_id)?.login;
+    const fits = ({ id, login }: Session): boolean => id === client_id && login.user === (user ?? login.user);
+    const logins = isWhole ? [] : [...this.#sessions.values()].filter(fits).map(({ login }) => login);
+    const [known] = logins;
+    if (logins.some((login) => login.user !== known?.user))
+      throw new DatabaseError('08003', 'several users have this client_id', 'Set user, or choose another client_id.');
     const name = user ?? known?.user ?? DEFAULT_USER;
     return { user: name, database: database ?? known?.database ?? name, password: null };
   }

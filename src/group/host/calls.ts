@@ -19,6 +19,8 @@ export interface ProposeRequest {
   readonly clientTime: number;
   readonly answered: number;
   readonly action: ClientAction;
+  /** Identifies the authenticated user. The member that the user has called sets it. */
+  readonly user?: string | undefined;
   /**
    * A log index that was committed before the first attempt, and is the same in all. Absent: the client is of release
    * 0.3.0 or earlier, and the group takes it for a new one once it has evicted it.
@@ -37,6 +39,8 @@ export function forgottenError(): BaristaError {
 export type ProposalOf<Kind extends ClientAction['kind']> = ProposeRequest & {
   readonly action: Extract<ClientAction, { kind: Kind }>;
 };
+
+export type SessionClient = Pick<ProposeRequest, 'client' | 'user' | 'budgetMs'>;
 
 /** A command that changes the tree or the keys. */
 export type ChangeCommand = ProposalOf<'change'>;
@@ -318,6 +322,8 @@ export interface SqlRequest {
   readonly isAgain: boolean;
   /** As in `ProposeRequest`. Only `begin`, and the requests that can commit a change, have it. */
   readonly since?: number | undefined;
+  /** As in `ProposeRequest`. */
+  readonly user?: string | undefined;
   /** The chunk of a large result to return, from 0; absent: a result that exceeds one reply is an error. */
   readonly piece?: number;
   /** Absent: the call executes on a connection that keeps nothing for the next one. */
@@ -380,7 +386,7 @@ type Call<Request, Reply> = readonly [Request, Reply];
 export interface GroupCalls {
   readonly agree: Call<ProposeRequest, Answer>;
   readonly changeMany: Call<ChangeManyRequest, readonly Answer[]>;
-  readonly keepSession: Call<{ readonly client: string; readonly budgetMs: number }, void>;
+  readonly keepSession: Call<SessionClient, void>;
   readonly readNode: Call<NodeRequest, NodeReply>;
   readonly watchNodes: Call<WatchNodesRequest, Events>;
   readonly groupState: Call<undefined, GroupStatus>;

@@ -22,8 +22,8 @@ export function changeMany(
     done(succeed(answers));
   };
   if (left === 0) return finish();
-  for (const [i, { client, clientTime, answered, action, since }] of commands.entries()) {
-    propose({ client, clientTime, answered, action, since, budgetMs }, (outcome) => {
+  for (const [i, { client, clientTime, answered, action, since, user }] of commands.entries()) {
+    propose({ client, clientTime, answered, action, since, user, budgetMs }, (outcome) => {
       outcomes[i] = outcome;
       if (--left === 0) finish();
     });

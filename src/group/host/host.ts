@@ -1,11 +1,12 @@
-import { concatBytes } from '../../base/byte-codec.js';
+import { concatBytes, utf8Length } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
+import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
 import { isLeaderUnavailable, mayStillCommit } from '../../base/retry/failures.js';
 import { RingMap } from '../../base/ring-map.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
-import { GROUP_VERSION, type Space, versionOfCommand } from '../machine/group-codec.js';
+import { decodeCommand, encodeCommand, GROUP_VERSION, type Space, versionOfCommand } from '../machine/group-codec.js';
 import { type Answer, FORGOTTEN, GroupState, type IndexedEvent, type StateLimits } from '../machine/group-state.js';
 import type { ReadableNodes } from '../machine/nodes.js';
 import { decodeSqlCommit, encodeSqlCommit, isSqlCommit, type SqlCommit } from '../machine/sql-commit.js';
@@ -23,6 +24,7 @@ import {
   type SqlRequest,
   staleSqlReply,
 } from './calls.js';
+import { aliasOf, ClientNames } from './client-names.js';
 import type { Events, WatchedNodes } from './events.js';
 import { KeyExpiry } from './key-expiry.js';
 import { readNodes } from './node-reads.js';
@@ -104,7 +106,7 @@ export interface GroupHostParts {
 type AwakeReason = 'session' | 'ttl' | 'member' | 'activity';
 
 /** Identifies a client's command across its attempts. */
-type CommandName = Pick<ProposeRequest, 'client' | 'clientTime' | 'since'>;
+type CommandName = Pick<ProposeRequest, 'client' | 'clientTime' | 'since' | 'user' | 'action'>;
 
 interface Encoding {
   readonly index: number;
@@ -124,6 +126,7 @@ export class GroupHost {
   readonly #limits: GroupLimits;
   readonly #member: Member;
   readonly #state: GroupState;
+  readonly #names = new ClientNames((client) => this.#state.ownerOf(client));
   readonly #sessions = new SessionTimers(() => this.#state.sessions());
   readonly #expiry: KeyExpiry;
   readonly #watches: WatchRegistry;
@@ -262,7 +265,7 @@ export class GroupHost {
   }
 
   /** The SQL part of the local state machine. */
-  get sql(): Pick<SqlState, 'answerTo' | 'mayHaveForgotten' | 'databases'> {
+  get sql(): Pick<SqlState, 'answerTo' | 'ownerOf' | 'mayHaveForgotten' | 'databases'> {
     return this.#state.sql;
   }
 
@@ -346,8 +349,11 @@ export class GroupHost {
         answered(outcome);
       };
       if (this.#member.isLeader) {
-        if (name === undefined || !this.#answersWithoutEntry(name, leftMs, answered))
-          this.#proposeAsLeader(command, attempted);
+        const own = this.#underOwnName(command, name);
+        if (!own.ok) return answered(own);
+        const [renamed, ownName] = own.value;
+        if (ownName === undefined || !this.#answersWithoutEntry(ownName, leftMs, answered))
+          this.#proposeAsLeader(renamed, attempted);
         return;
       }
       this.#atLeader(answered, (leader) => {
@@ -360,6 +366,27 @@ export class GroupHost {
         this.#parts.peers.propose(leader, command, Math.min(leftMs, LEADER_MS), forwarded, name?.since);
       });
     });
+  }
+
+  /** Gives a user's command an alias, if its client ID belongs to another user. */
+  #underOwnName(command: Uint8Array, name?: CommandName): Outcome<readonly [Uint8Array, CommandName | undefined]> {
+    if (name?.user === undefined) return succeed([command, name]);
+    // The owner may be among the entries of earlier leaders.
+    if (this.#leaderEpoch !== this.#member.epoch) return fail(NO_LEADER);
+    const client =
+      name.action.kind === 'end' ? this.#sessionOf(name.client, name.user) : this.#names.claim(name.client, name.user);
+    if (client === name.client) return succeed([command, name]);
+
+    // Ephemeral nodes show the alias as a client ID.
+    if (name.action.kind === 'open' && utf8Length(client) > DEFAULT_LIMITS.idBytesMax)
+      return fail(new BaristaError('ERR_INVALID_ID', 'another user has this client ID', { advice: 'Choose another.' }));
+    return succeed([encodeCommand({ ...decodeCommand(command), client }), { ...name, client }]);
+  }
+
+  /** A user without such a client means the session of another user, which the permissions on its nodes protect. */
+  #sessionOf(client: string, user: string | undefined): string {
+    const hasAlias = user !== undefined && this.#state.ownerOf(aliasOf(client, user)) !== undefined;
+    return hasAlias ? this.#names.claim(client, user) : client;
   }
 
   /**
@@ -405,20 +432,21 @@ export class GroupHost {
   }
 
   /** Records a session heartbeat. */
-  keepSession(client: string, timeoutMs: number, done: Done<void>): void {
+  keepSession(client: string, timeoutMs: number, done: Done<void>, user?: string): void {
     this.#retry(timeoutMs, done, (leftMs, answered) => {
       if (!this.#member.isLeader) {
         return this.#atLeader(answered, (leader) =>
-          this.#parts.peers.keep(leader, client, Math.min(leftMs, LEADER_MS), answered),
+          this.#parts.peers.keep(leader, client, Math.min(leftMs, LEADER_MS), answered, user),
         );
       }
       // A deposed leader may still see a session that its successor has closed.
       this.#confirmHere((confirmed) => {
         if (!confirmed.ok) return answered(confirmed);
-        if (!this.#state.hasSession(client)) {
+        const session = this.#sessionOf(client, user);
+        if (!this.#state.hasSession(session)) {
           return answered(fail(new BaristaError('ERR_SESSION', 'the group has closed the session')));
         }
-        answered(this.#sessions.keep(client, this.#parts.clock.now()) ? succeed(undefined) : fail(NO_LEADER));
+        answered(this.#sessions.keep(session, this.#parts.clock.now()) ? succeed(undefined) : fail(NO_LEADER));
       });
     });
   }

@@ -134,8 +134,8 @@ export class MemberNetwork implements GroupPeers {
     this.call('readNode', leader, request, request.budgetMs, done);
   }
 
-  keep(leader: MemberEntry, client: string, budgetMs: number, done: Done<void>): void {
-    this.call('keepSession', leader, { client, budgetMs }, budgetMs, done);
+  keep(leader: MemberEntry, client: string, budgetMs: number, done: Done<void>, user?: string): void {
+    this.call('keepSession', leader, { client, user, budgetMs }, budgetMs, done);
   }
 
   call<Name extends GroupCallName>(

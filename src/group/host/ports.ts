@@ -116,7 +116,7 @@ export interface DatabaseHost {
   /** The read barrier: completes once this member has applied every write that was acknowledged before the call. */
   confirm(timeoutMs: number, done: Done<number>): void;
   /** The SQL part of the state machine. */
-  readonly sql: Pick<SqlState, 'answerTo' | 'mayHaveForgotten' | 'databases'>;
+  readonly sql: Pick<SqlState, 'answerTo' | 'ownerOf' | 'mayHaveForgotten' | 'databases'>;
   readonly applied: number;
   /** Completes once `index` is applied locally. On a removed or partitioned member that may never happen. */
   waitForApplied(index: number, done: Done<void>, timeoutMs: number): void;
@@ -174,5 +174,5 @@ export interface GroupPeers {
   sql(leader: MemberEntry, request: SqlRequest, done: Done<SqlReply>): void;
   read(leader: MemberEntry, request: NodeRequest, done: Done<NodeReply>): void;
   /** Forwards a session heartbeat to the leader. */
-  keep(leader: MemberEntry, client: string, timeoutMs: number, done: Done<void>): void;
+  keep(leader: MemberEntry, client: string, timeoutMs: number, done: Done<void>, user?: string): void;
 }

@@ -39,6 +39,7 @@ import {
   type RaftRequest,
   type RescueRequest,
   type ResumeRequest,
+  type SessionClient,
   type SqlCopyChunk,
   type SqlCopyRequest,
   type SqlDatabaseState,
@@ -604,8 +605,8 @@ export class ServedGroup implements GroupService {
     changeMany(request, (command, answered) => this.agree(command, answered, principal), done);
   }
 
-  keepSession({ client, budgetMs }: { readonly client: string; readonly budgetMs: number }, done: Done<void>): void {
-    this.#withHost(done, (host) => host.keepSession(client, budgetMs, done));
+  keepSession({ client, user, budgetMs }: SessionClient, done: Done<void>): void {
+    this.#withHost(done, (host) => host.keepSession(client, budgetMs, done, user));
   }
 
   readNode(request: NodeRequest, done: Done<NodeReply>): void {

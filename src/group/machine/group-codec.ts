@@ -14,6 +14,8 @@ export interface ClientCommand {
   /** The client has received the results of all commands below this client time. */
   readonly answered: number;
   readonly action: Action;
+  /** Identifies the authenticated user who sent it, if any. */
+  readonly user?: string | undefined;
 }
 
 export type Action =
@@ -48,7 +50,7 @@ const FAULTS: readonly NodeFault[] = [
 /** Shared by all commands, to reuse its buffers. */
 const COMMANDS = new ByteWriter(8 * 1024);
 
-export function encodeCommand({ client, clientTime, answered, action }: ClientCommand): Uint8Array {
+export function encodeCommand({ client, clientTime, answered, action, user }: ClientCommand): Uint8Array {
   const writer = COMMANDS;
   writer.text(client);
   writer.number(clientTime);
@@ -62,12 +64,20 @@ export function encodeCommand({ client, clientTime, answered, action }: ClientCo
     writer.number(action.changes.length);
     for (const change of action.changes) writeChange(writer, change, isTimed);
   }
+  // Releases up to 0.5.0 stop reading before this.
+  if (user !== undefined) writer.text(user);
   return writer.cut();
 }
 
 export function decodeCommand(bytes: Uint8Array): ClientCommand {
   const reader = new ByteReader(bytes);
-  return { client: reader.text(), clientTime: reader.number(), answered: reader.number(), action: readAction(reader) };
+  const command = {
+    client: reader.text(),
+    clientTime: reader.number(),
+    answered: reader.number(),
+    action: readAction(reader),
+  };
+  return reader.remaining > 0 ? { user: reader.text(), ...command } : command;
 }
 
 /** The version that a member must read to apply a client's or leader's command. A malformed one is skipped by any. */

@@ -12,6 +12,7 @@ import {
   writeNode,
 } from './group-codec.js';
 import { type Changed, type Node, type NodeEvent, Nodes, type ReadableNodes } from './nodes.js';
+import { NO_OWNER, type OwnedClient, restoreOwners, writeOwners } from './owners.js';
 import { ResultCache } from './result-cache.js';
 import { CACHED_BYTES_MAX, SqlState } from './sql-state.js';
 
@@ -65,7 +66,7 @@ export interface IndexedEvent extends NodeEvent {
   readonly index: number;
 }
 
-interface Client extends CachedClient {
+interface Client extends CachedClient, OwnedClient {
   /** Results that the client may not have received yet. */
   readonly answers: ResultCache<Answer>;
   /** The results up to this client time have been evicted. */
@@ -162,6 +163,11 @@ export class GroupState {
     return known.answers.get(clientTime) ?? (clientTime <= known.answered ? { index, result: FORGOTTEN } : null);
   }
 
+  /** The user to whom a client's results belong; undefined if the client is not in the cache. */
+  ownerOf(client: string): string | undefined {
+    return this.#clients.get(client)?.owner;
+  }
+
   /** True if a command without an answer may have been executed after the entry `since`. */
   mayHaveForgotten(client: string, since: number): boolean {
     return this.#evictions.mayHaveForgotten(this.#clients.get(client), since);
@@ -184,6 +190,7 @@ export class GroupState {
       return { index, result: DONE, events: isOther ? [] : this.#closeSession(client, index) };
     }
     const known = this.#touchClient(client);
+    known.owner ||= command.user ?? NO_OWNER;
     known.answers.forgetBelow(answered, this.#release);
     known.answered = Math.max(known.answered, answered - 1);
     const before = known.answers.get(clientTime);
@@ -215,6 +222,7 @@ export class GroupState {
     this.sql.write(clients);
     this.#evictions.write(clients, this.#clients.values());
     this.sql.writeEvictions(clients);
+    writeOwners(clients, [...this.#clients.values(), ...this.sql.clients()]);
     return encodeAll(spaces, clients.take(), this.#version, this.#clock);
   }
 
@@ -264,12 +272,13 @@ export class GroupState {
           answers.add(clientTime, { index, result });
           this.#answerBytes += bytesOf(result);
         }
-        return [name, { answered, answers, executed: 0, forgotten: 0 }] as const;
+        return [name, { answered, answers, executed: 0, forgotten: 0, owner: NO_OWNER }] as const;
       }),
     );
     this.sql.restore(reader);
     this.#evictions.restore(reader, this.#clients.values(), index, this.#clients.size >= this.#limits.clientsMax);
     this.sql.restoreEvictions(reader, index);
+    restoreOwners(reader, [...this.#clients.values(), ...this.sql.clients()]);
   }
 
   #execute(
@@ -332,7 +341,12 @@ export class GroupState {
     const known = this.#clients.get(name);
     if (known !== undefined && name === this.#lastClient) return known;
     this.#lastClient = name;
-    const client = known ?? { answers: new ResultCache<Answer>(), answered: 0, ...this.#evictions.admit() };
+    const client = known ?? {
+      answers: new ResultCache<Answer>(),
+      answered: 0,
+      owner: NO_OWNER,
+      ...this.#evictions.admit(),
+    };
     this.#clients.delete(name);
     this.#clients.set(name, client);
     if (this.#clients.size <= this.#limits.clientsMax) return client;

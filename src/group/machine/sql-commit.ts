@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter } from '../../base/byte-codec.js';
 import { readList } from './group-codec.js';
+import { NO_OWNER } from './owners.js';
 
 /** The result of a client's request that has changed a database. */
 export interface SqlOutcome {
@@ -10,6 +11,8 @@ export interface SqlOutcome {
   readonly answered: number;
   /** Encoded by `encodeAnswer`; null if it was too large to cache. */
   readonly answer: Uint8Array | null;
+  /** Identifies the authenticated user who sent it, if any. */
+  readonly user?: string | undefined;
 }
 
 /**
@@ -43,11 +46,21 @@ export function encodeSqlCommit(commit: SqlCommit): Uint8Array {
   const writer = new ByteWriter(changes.length + 256 + OUTCOME_BYTES * outcomes.length);
   writer.number(MARK);
   writer.text(database);
-  writer.number(Number(isFirst) + 2 * Number(isLast) + 4 * Number(isDrop));
+  const hasUsers = outcomes.some(({ user }) => user !== undefined);
+  writer.number(Number(isFirst) + 2 * Number(isLast) + 4 * Number(isDrop) + 8 * Number(hasUsers));
+
+  // The user of each client follows it in the list. Releases up to 0.5.0 take that for a client without results.
+  const names: string[] = [];
   const clients = new Map<string, number>();
-  for (const { client } of outcomes) if (!clients.has(client)) clients.set(client, clients.size);
-  writer.number(clients.size);
-  for (const client of clients.keys()) writer.text(client);
+  for (const { client, user = NO_OWNER } of outcomes) {
+    if (clients.has(client)) continue;
+    clients.set(client, names.length);
+    names.push(client);
+    if (hasUsers) names.push(user);
+  }
+  writer.number(names.length);
+  for (const name of names) writer.text(name);
+
   writer.number(outcomes.length);
   for (const { client, clientTime, answered, answer } of outcomes) {
     writer.number(clients.get(client) as number);
@@ -68,10 +81,12 @@ export function decodeSqlCommit(command: Uint8Array): SqlCommit {
   const flags = reader.number();
   const clients = readList(reader, () => reader.text());
   const outcomes = readList(reader, () => {
-    const client = clients[reader.number()];
+    const at = reader.number();
+    const client = clients[at];
     if (client === undefined) throw new RangeError('a result refers to an unlisted client');
     const [clientTime, answered] = [reader.number(), reader.number()];
-    return { client, clientTime, answered, answer: reader.number() === 0 ? null : reader.bytes() };
+    const outcome = { client, clientTime, answered, answer: reader.number() === 0 ? null : reader.bytes() };
+    return (flags & 8) === 0 ? outcome : { user: clients[at + 1], ...outcome };
   });
   const changes = command.subarray(command.length - reader.remaining);
   return {

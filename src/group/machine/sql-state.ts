@@ -1,6 +1,7 @@
 import type { ByteReader, ByteWriter } from '../../base/byte-codec.js';
 import { type CachedClient, Evictions } from './evictions.js';
 import { readList } from './group-codec.js';
+import { NO_OWNER, type OwnedClient } from './owners.js';
 import { ResultCache } from './result-cache.js';
 import type { SqlCommit, SqlOutcome } from './sql-commit.js';
 
@@ -16,7 +17,7 @@ export interface CachedSqlResult {
   readonly answer: Uint8Array | null;
 }
 
-interface Client extends CachedClient {
+interface Client extends CachedClient, OwnedClient {
   /** Results that the client may not have received yet. */
   readonly answers: ResultCache<CachedSqlResult>;
   /** The results below this client time have been evicted. */
@@ -51,6 +52,15 @@ export class SqlState {
     const known = this.#clients.get(client);
     const remembered = known?.answers.get(clientTime);
     return remembered ?? (known !== undefined && clientTime < known.answered ? 'forgotten' : undefined);
+  }
+
+  /** The user to whom a client's results belong; undefined if the client is not in the cache. */
+  ownerOf(client: string): string | undefined {
+    return this.#clients.get(client)?.owner;
+  }
+
+  clients(): Iterable<OwnedClient> {
+    return this.#clients.values();
   }
 
   /** True if a request without a cached result may have been executed after the entry `since`. */
@@ -109,13 +119,14 @@ export class SqlState {
           answers.add(clientTime, remembered);
           this.#bytes += bytesOf(remembered);
         }
-        return [name, { answered, answers, executed: 0, forgotten: 0 }] as const;
+        return [name, { answered, answers, executed: 0, forgotten: 0, owner: NO_OWNER }] as const;
       }),
     );
   }
 
-  #remember(index: number, { client: name, clientTime, answered, answer }: SqlOutcome): void {
+  #remember(index: number, { client: name, clientTime, answered, answer, user }: SqlOutcome): void {
     const client = this.#touchClient(name);
+    client.owner ||= user ?? NO_OWNER;
     client.answers.forgetBelow(answered, (forgotten) => {
       this.#bytes -= bytesOf(forgotten);
     });
@@ -132,7 +143,12 @@ export class SqlState {
     const known = this.#clients.get(name);
     if (known !== undefined && name === this.#lastClient) return known;
     this.#lastClient = name;
-    const client = known ?? { answers: new ResultCache<CachedSqlResult>(), answered: 0, ...this.#evictions.admit() };
+    const client = known ?? {
+      answers: new ResultCache<CachedSqlResult>(),
+      answered: 0,
+      owner: NO_OWNER,
+      ...this.#evictions.admit(),
+    };
     if (!this.#clients.delete(name)) this.#bytes += ENTRY_BYTES;
     this.#clients.set(name, client);
     return client;

@@ -13,6 +13,7 @@ import type {
   SqlReply,
   SqlRequest,
 } from '../host/calls.js';
+import { ClientNames } from '../host/client-names.js';
 import type { DatabaseHost, GroupDatabases, SqlHandler } from '../host/ports.js';
 import { databaseNameError } from '../machine/database-name.js';
 import type { SqlCommit } from '../machine/sql-commit.js';
@@ -44,6 +45,8 @@ export class MemberDatabases implements GroupDatabases {
   readonly #log: Log;
   readonly #system: DatabaseSystem;
   readonly #databases = new Map<string, MemberDatabase>();
+  readonly #clientNames = new ClientNames((client) => this.#host?.sql.ownerOf(client));
+  readonly #sessionNames = new ClientNames(() => undefined);
   readonly #absent: AbsentDatabases;
   #folders: DatabaseFolders;
   #isClosed = false;
@@ -136,7 +139,7 @@ export class MemberDatabases implements GroupDatabases {
       return host.waitForApplied(request.after, digest, request.budgetMs);
     }
     const isRead = request.kind === 'read' || (request.kind === 'release' && request.transaction === 0);
-    if (!isRead) return host.atLeader(request, (asked, here) => this.#write(asked, host, here), done);
+    if (!isRead) return host.atLeader(request, (asked, here) => this.#write(this.#asWrite(asked), host, here), done);
     if (request.at === 'leader') return host.atLeader(request, (asked, here) => this.#read(asked, host, here), done);
     if (this.#answerChunk(request, done)) return;
     const read = (asked: SqlRequest, here: Done<SqlReply>): Done<unknown> => {
@@ -150,11 +153,28 @@ export class MemberDatabases implements GroupDatabases {
 
   #read(request: SqlRequest, host: DatabaseHost, done: Done<SqlReply>): void {
     if (this.#answerChunk(request, done)) return;
-    if (this.#exists(request.database, host)) this.#open(request.database, host).read(request, done);
-    else this.#absent.read(request, host, done);
+    const read = asRead(request);
+    if (this.#exists(read.database, host)) this.#open(read.database, host).read(read, done);
+    else this.#absent.read(read, host, done);
+  }
+
+  /** Replaces the IDs of a request for the leader by aliases, if they belong to another user. */
+  #asWrite(request: SqlRequest): SqlRequest {
+    const { user, session } = request;
+    if (user === undefined) return request;
+    const named = { ...request, client: this.#clientNames.claim(request.client, user) };
+    if (session === undefined) return named;
+    return { ...named, session: { ...session, id: this.#sessionNames.claim(session.id, user) } };
   }
 
   #answerChunk(request: SqlRequest, done: Done<SqlReply>): boolean {
+    // A release does not say whether its result is that of a read.
+    if (request.kind === 'release' && request.user !== undefined)
+      this.#chunkOf(this.#asWrite(request), () => undefined);
+    return this.#chunkOf(asRead(request), done);
+  }
+
+  #chunkOf(request: SqlRequest, done: Done<SqlReply>): boolean {
     const database = this.#absent.has(request) ? undefined : this.#databases.get(request.database);
     return (database ?? this.#absent).answerChunk(request, done);
   }
@@ -295,4 +315,9 @@ function noRoom(name: string, host: DatabaseHost): BaristaError {
 
 function notStarted(): BaristaError {
   return new BaristaError('ERR_NO_MAJORITY', 'the member is still starting');
+}
+
+/** A read may be executed twice, so that of a user always gets a name of its own. No client ID has a control character. */
+function asRead(request: SqlRequest): SqlRequest {
+  return request.user === undefined ? request : { ...request, client: `${request.client}\0${request.user}` };
 }

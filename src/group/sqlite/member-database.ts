@@ -468,7 +468,7 @@ export class MemberDatabase {
   }
 
   /** Proposes dropping the database, once all its changes are committed. */
-  #drop({ client, clientTime, answered, budgetMs }: SqlRequest, done: Done<SqlReply>): void {
+  #drop({ client, clientTime, answered, user, budgetMs }: SqlRequest, done: Done<SqlReply>): void {
     const { name, host } = this.#parts;
     this.#whenQuiescent.push(() => {
       if (!host.sql.databases().has(name)) {
@@ -477,7 +477,7 @@ export class MemberDatabase {
         );
       }
       this.#isDropping = true;
-      const outcomes = [{ client, clientTime, answered, answer: DROPPED }];
+      const outcomes = [{ client, clientTime, answered, user, answer: DROPPED }];
       const commit = { database: name, isFirst: true, isLast: true, isDrop: true, outcomes, changes: new Uint8Array() };
       host.commit(commit, (index) => {
         this.#isDropping = false;
@@ -604,8 +604,8 @@ function nameOf({ client, clientTime }: SqlRequest): string {
   return `${clientTime} ${client}`;
 }
 
-function outcomeOf({ client, clientTime, answered }: SqlRequest, answer: Uint8Array): SqlOutcome {
-  return { client, clientTime, answered, answer: answer.length > CACHED_BYTES_MAX ? null : answer };
+function outcomeOf({ client, clientTime, answered, user }: SqlRequest, answer: Uint8Array): SqlOutcome {
+  return { client, clientTime, answered, user, answer: answer.length > CACHED_BYTES_MAX ? null : answer };
 }
 
 function commandFor(request: SqlRequest, chunkFile: string | undefined): NewCommand {

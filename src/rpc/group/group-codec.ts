@@ -15,6 +15,7 @@ import type {
   ReadNode,
   RescueRequest,
   ResumeRequest,
+  SessionClient,
   WatchNodesRequest,
 } from '../../group/host/calls.js';
 import { MESSAGE_COMMANDS_MAX, NAMES_MAX } from '../../group/host/calls.js';
@@ -154,12 +155,13 @@ export const changeRequest: Codec<ProposalOf<'change'>> = structOf<ProposalOf<'c
   .required(5, 'changes', list(nodeChange), (request) => request.action.changes)
   .required(6, 'budgetMs', milliseconds, (request) => request.budgetMs)
   .optional(7, 'since', time, (request) => request.since ?? null)
-  .build((client, clientTime, answered, space, changes, budgetMs, since) => {
+  .optional(8, 'user', clientId as Codec<string>, (request) => request.user ?? null)
+  .build((client, clientTime, answered, space, changes, budgetMs, since, user) => {
     if (changes.length < 1 || changes.length > CHANGES_MAX) {
       throw malformed(`invalid number of changes: ${changes.length} (allowed: 1 to ${CHANGES_MAX})`);
     }
     const action = { kind: 'change', space, changes } as const;
-    return { client, clientTime, answered, action, since: since ?? undefined, budgetMs };
+    return { client, clientTime, answered, action, since: since ?? undefined, user: user ?? undefined, budgetMs };
   });
 
 export const sessionRequest: Codec<ProposalOf<'open'>> = structOf<ProposalOf<'open'>>('SessionRequest')
@@ -169,29 +171,27 @@ export const sessionRequest: Codec<ProposalOf<'open'>> = structOf<ProposalOf<'op
   .required(4, 'timeoutMs', milliseconds, (request) => request.action.timeoutMs)
   .required(5, 'budgetMs', milliseconds)
   .optional(6, 'since', time, (request) => request.since ?? null)
-  .build((client, clientTime, answered, timeoutMs, budgetMs, since) => ({
+  .optional(7, 'user', clientId as Codec<string>, (request) => request.user ?? null)
+  .build((client, clientTime, answered, timeoutMs, budgetMs, since, user) => ({
     client,
     clientTime,
     answered,
     action: { kind: 'open', timeoutMs },
     since: since ?? undefined,
+    user: user ?? undefined,
     budgetMs,
   }));
 
-export interface SessionClient {
-  readonly client: string;
-  readonly budgetMs: number;
-}
-
-export const sessionClient: Codec<SessionClient> = recordOf<SessionClient>('SessionClient', {
-  client: required(1, clientId as Codec<string>),
-  budgetMs: required(2, milliseconds),
-});
+export const sessionClient: Codec<SessionClient> = structOf<SessionClient>('SessionClient')
+  .required(1, 'client', clientId as Codec<string>)
+  .required(2, 'budgetMs', milliseconds)
+  .optional(3, 'user', clientId as Codec<string>, (request) => request.user ?? null)
+  .build((client, budgetMs, user) => ({ client, budgetMs, user: user ?? undefined }));
 
 export const endSession: Codec<ProposalOf<'end'>> = mapped(
   sessionClient,
-  ({ client, budgetMs }) => ({ client, clientTime: 0, answered: 0, action: { kind: 'end' }, budgetMs }),
-  ({ client, budgetMs }) => ({ client, budgetMs }),
+  ({ client, user, budgetMs }) => ({ client, user, clientTime: 0, answered: 0, action: { kind: 'end' }, budgetMs }),
+  ({ client, user, budgetMs }) => ({ client, user, budgetMs }),
 );
 
 interface ChangedNode {

@@ -165,8 +165,9 @@ export const sqlRequest: Codec<SqlRequest> = structOf<SqlRequest>('SqlRequest')
   .optional(15, 'piece', time, (request) => request.piece ?? null)
   .optional(16, 'session', sqlSessionCall, ({ session, text }) => (session === undefined ? null : { session, text }))
   .optional(17, 'since', time, (request) => request.since ?? null)
+  .optional(18, 'user', clientId as Codec<string>, (request) => request.user ?? null)
   .build((database, kind, text, parameters, client, clientTime, answered, ...rest) => {
-    const [transaction, budgetMs, at, after, foreignKeys, looseQuotes, again, piece, call, since] = rest;
+    const [transaction, budgetMs, at, after, foreignKeys, looseQuotes, again, piece, call, since, user] = rest;
     return {
       database,
       kind,
@@ -183,6 +184,7 @@ export const sqlRequest: Codec<SqlRequest> = structOf<SqlRequest>('SqlRequest')
       looseQuotes: looseQuotes ?? false,
       isAgain: again ?? false,
       since: since ?? undefined,
+      user: user ?? undefined,
       ...(piece === null ? {} : { piece }),
       ...(call === null ? {} : { session: call.session }),
     };

@@ -3,9 +3,24 @@ import { baseIdOf, type ReplicaId } from '../../base/ids.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
-import { type GroupCallName, type GroupService, NO_GROUP, type RaftRequest } from '../../group/host/calls.js';
-import { type EphemeralNodes, isMet, needsInGroup, onDatabase } from './needs.js';
-import { type Permissions, rechecking, refusalOfUser, revoked, unknownCaller, unlessRevoked } from './refusals.js';
+import {
+  type GroupCallName,
+  type GroupService,
+  NO_GROUP,
+  type RaftRequest,
+  type SqlRequest,
+} from '../../group/host/calls.js';
+import { type EphemeralNodes, needsInGroup, onDatabase } from './needs.js';
+import {
+  type Permissions,
+  rechecking,
+  refusalOfUser,
+  revoked,
+  type User,
+  unknownCaller,
+  unlessRevoked,
+} from './refusals.js';
+import { withUser } from './retry-owners.js';
 
 /** The state of the local member on which permissions depend. */
 export interface GuardedGroup extends GroupService {
@@ -36,6 +51,16 @@ const MEMBER_CALLS: ReadonlySet<GroupCallName> = new Set([
   'sqlDatabases',
 ]);
 
+/** The calls that return data, and may wait for it. Meanwhile a user may lose the permission. */
+const WAITING: ReadonlySet<GroupCallName> = new Set([
+  'readNode',
+  'watchNodes',
+  'backup',
+  'sql',
+  'copySql',
+  'sqlDatabases',
+]);
+
 /** Wraps the group's service with a permission check on every call. */
 export function guardedGroup(group: GuardedGroup, permissions: Permissions): GroupService {
   const answers = (Object.keys(NO_GROUP) as GroupCallName[]).map((name) => {
@@ -43,6 +68,14 @@ export function guardedGroup(group: GuardedGroup, permissions: Permissions): Gro
       const check = (): BaristaError | null => refusalOf(name, request, principal, group, permissions);
       const refusal = check();
       if (refusal !== null) return done(fail(refusal));
+
+      if (principal.kind === 'user') {
+        const mayHaveWritten = name === 'sql' && (request as SqlRequest).kind !== 'read';
+        const recheck = mayHaveWritten ? () => withheldResult(request as SqlRequest, principal, permissions) : check;
+        const answered = WAITING.has(name) ? rechecking(recheck, done) : done;
+        return (group[name] as typeof answer).call(group, withUser(name, request, principal), answered, principal);
+      }
+
       // The reply to a held `tell` carries log entries, and a copy of a database may take minutes.
       const answered = name === 'watchNodes' ? rechecking(check, done) : unlessRevoked(principal, permissions, done);
       (group[name] as typeof answer).call(group, request, answered, principal);
@@ -55,14 +88,24 @@ export function guardedGroup(group: GuardedGroup, permissions: Permissions): Gro
     // No prefix describes a set of exact names, so a user with such grants gets the list of the readable databases.
     sqlDatabases: (request, done, principal) => {
       const grants = principal?.kind === 'user' ? permissions.grantsOf(principal) : null;
-      if (grants?.readDatabases === undefined) return guarded.sqlDatabases(request, done, principal);
+      if (principal?.kind !== 'user' || grants?.readDatabases === undefined)
+        return guarded.sqlDatabases(request, done, principal);
+      const isReadable = (name: string): boolean =>
+        refusalOfUser([onDatabase('read', name)], principal, permissions) === null;
       group.sqlDatabases(request, (outcome) =>
-        done(
-          outcome.ok ? succeed(outcome.value.filter(({ name }) => isMet(onDatabase('read', name), grants))) : outcome,
-        ),
+        done(outcome.ok ? succeed(outcome.value.filter(({ name }) => isReadable(name))) : outcome),
       );
     },
   };
+}
+
+/** The error for the result of a statement whose user may no longer read it. ERR_DENIED would mean that nothing has changed. */
+function withheldResult({ database }: SqlRequest, user: User, permissions: Permissions): BaristaError | null {
+  const refusal = refusalOfUser([onDatabase('read', database)], user, permissions);
+  if (refusal === null) return null;
+  return new BaristaError('ERR_OUTCOME', `the result of the statement is withheld: ${refusal.message}`, {
+    reason: 'forgotten',
+  });
 }
 
 function refusalOf(

@@ -12,14 +12,27 @@ import { needsOf } from './needs.js';
 import { coversRange } from './prefixes.js';
 import { isReserved, RESERVED } from './record.js';
 import { type Permissions, rechecking, refusalOfUser, revoked, unknownCaller, unlessRevoked } from './refusals.js';
+import { WriteOwners } from './retry-owners.js';
 
 type Service = Answering<KvOperation, Uint8Array>;
 
 /** The maximum number of imports whose callers are remembered. */
 const IMPORTS_MAX = 4_096;
 
-/** The long polls, during which the caller may lose its permissions. */
-const WAITING: ReadonlySet<CallName> = new Set(['watch', 'conflicts', 'pull']);
+/** The calls that return data, and may wait for it. Meanwhile the caller may lose its permissions. */
+const WAITING: ReadonlySet<CallName> = new Set([
+  'watch',
+  'conflicts',
+  'pull',
+  'read',
+  'readMany',
+  'scan',
+  'history',
+  'readAttachment',
+  'store',
+  'log',
+  'exportBatch',
+]);
 
 /** The calls with which replicas exchange the content of attachments. They change no key. */
 const CONTENT_CALLS: ReadonlySet<CallName> = new Set(['readAttachment', 'writeAttachment', 'missingAttachments']);
@@ -27,6 +40,7 @@ const CONTENT_CALLS: ReadonlySet<CallName> = new Set(['readAttachment', 'writeAt
 /** Wraps the store's service with a permission check on every call. */
 export function guarded(service: Service, permissions: Permissions): Service {
   const guard = new Guard(permissions);
+  const owners = new WriteOwners();
   const methods = service as unknown as Readonly<Record<CallName, (...args: readonly unknown[]) => void>>;
   const answers = CALL_NAMES.map((name) => {
     // The arguments are the request (if the call has one), `done`, and the principal.
@@ -38,7 +52,9 @@ export function guarded(service: Service, permissions: Permissions): Service {
       const refusal = check();
       if (refusal !== null) done(fail(refusal));
       else if (name === 'beginImport') methods[name](request, guard.noting(principal, done), principal);
-      else if (WAITING.has(name)) methods[name](request, rechecking(check, done), principal);
+      else if (WAITING.has(name)) methods[name](...args.with(-2, rechecking(check, done)));
+      else if (name === 'write' && principal.kind === 'user')
+        methods[name](request, owners.checking(principal, done), principal);
       else if (name === 'authenticate') methods[name](...args);
       else methods[name](...args.with(-2, unlessRevoked(principal, permissions, done)));
     };

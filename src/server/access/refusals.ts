@@ -9,7 +9,7 @@ import { type Grants, isEmpty, type Role } from './record.js';
 /** The maximum number of characters of a key in a message. */
 const SHOWN_MAX = 80;
 
-type User = Extract<Principal, { kind: 'user' }>;
+export type User = Extract<Principal, { kind: 'user' }>;
 
 /** The permissions that the guards of the store and of the group enforce. */
 export interface Permissions {

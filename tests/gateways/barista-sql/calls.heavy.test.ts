@@ -45,6 +45,17 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
 
   const count = async (name) => Number((await postgres.ask(`select count(*) from ${name}`))[0][0]);
 
+  test('two users with one client_id keep their own sessions, and a call must say which it means', async () => {
+    await program();
+    await postgres.ask('create role ann login; create role ben login');
+    const [ann, ben, nameless] = ['ann', 'ben', null].map((user) => new Program('billing', ports, { user }));
+    programs.push(ann, ben, nameless);
+    for (const one of [ann, ben]) await one.open();
+    for (const one of [ann, ben])
+      expect((await one.sql('select session_user::text')).rows).toEqual([[one.options.user]]);
+    await expect(nameless.sql('select 1', { seq: 9 })).rejects.toThrow('several users');
+  });
+
   describe('results', () => {
     test('the steps of the sample clients give their row', async () => {
       const client = new Program('client_python', ports);

@@ -1,5 +1,9 @@
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { secureDialer } from '../../../src/net/secure-dialer.js';
+import { ReplicaConnection } from '../../../src/rpc/client.js';
+import { billing } from '../../server/access/tenant.js';
 import {
   releaseWithFormat3,
   releaseWithFormat5,
@@ -157,3 +161,44 @@ test.each([
   },
   600_000,
 );
+
+test('a retry counts once at members of both releases, and stays with its user after the upgrade', async () => {
+  const site = await new Site().begin({ program: releaseWithFormat6() });
+  await site.must(['sql', 'shop', 'create table t(v)'], IDS);
+  const tokens = {};
+  for (const name of ['ann', 'ben'])
+    tokens[name] = (
+      await site.run(['user', 'add', name, '--read', '--write', '--authority', site.certs], ['a'])
+    ).out.trim();
+  const write = async (name, id, time) => {
+    const secure = secureDialer({ ca: readFileSync(site.certOf('ca'), 'utf8'), token: tokens[name] });
+    const connection = new ReplicaConnection({
+      address: { host: '127.0.0.1', port: site.machines.get(id).port },
+      secure,
+    });
+    onTestFinished(() => connection.close());
+    const client = billing(connection, 'shop');
+    await expect.poll(() => client.put(time, name)).toEqual([{ path: name, version: time }]);
+    const insert = `insert into t values ('${name}') returning v, (select count(*) from t where v = '${name}')`;
+    expect(await client.sql(time, insert)).toEqual([[name, time]]);
+  };
+
+  await site.stop(['a']);
+  await site.start(['a']);
+  for (const [time, leaders] of [
+    [1, 'ba'],
+    [2, 'ab'],
+  ]) {
+    for (const leader of leaders) {
+      await site.must(['group', 'lead', leader], IDS);
+      for (const id of IDS) await write('ann', id, time);
+    }
+  }
+
+  await site.stop(IDS);
+  await site.start(IDS);
+  for (const leader of IDS) {
+    await site.must(['group', 'lead', leader], IDS);
+    for (const time of [1, 2]) for (const name of ['ben', 'ann']) await write(name, 'b', time);
+  }
+});

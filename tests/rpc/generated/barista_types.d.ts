@@ -1944,8 +1944,9 @@ declare class ChangeRequest {
     public changes: NodeChange[];
     public budgetMs: number;
     public since?: Int64;
+    public user?: string;
 
-      constructor(args?: { client: string; clientTime: Int64; answered: Int64; space: Space; changes: NodeChange[]; budgetMs: number; since?: Int64; });
+      constructor(args?: { client: string; clientTime: Int64; answered: Int64; space: Space; changes: NodeChange[]; budgetMs: number; since?: Int64; user?: string; });
   }
 
 declare class ChangedNode {
@@ -2001,8 +2002,9 @@ declare class SessionRequest {
     public timeoutMs: number;
     public budgetMs: number;
     public since?: Int64;
+    public user?: string;
 
-      constructor(args?: { client: string; clientTime: Int64; answered: Int64; timeoutMs: number; budgetMs: number; since?: Int64; });
+      constructor(args?: { client: string; clientTime: Int64; answered: Int64; timeoutMs: number; budgetMs: number; since?: Int64; user?: string; });
   }
 
 /**
@@ -2011,8 +2013,9 @@ declare class SessionRequest {
 declare class SessionClient {
     public client: string;
     public budgetMs: number;
+    public user?: string;
 
-      constructor(args?: { client: string; budgetMs: number; });
+      constructor(args?: { client: string; budgetMs: number; user?: string; });
   }
 
 declare class NodeRequest {
@@ -2440,8 +2443,9 @@ declare class SqlRequest {
     public piece?: Int64;
     public session?: SqlSessionCall;
     public since?: Int64;
+    public user?: string;
 
-      constructor(args?: { database: string; kind: SqlKind; text: string; parameters: SqlParameter[]; client: string; clientTime: Int64; answered: Int64; transaction?: Int64; budgetMs: number; at?: SqlReadAt; after?: Int64; foreignKeys?: boolean; looseQuotes?: boolean; again?: boolean; piece?: Int64; session?: SqlSessionCall; since?: Int64; });
+      constructor(args?: { database: string; kind: SqlKind; text: string; parameters: SqlParameter[]; client: string; clientTime: Int64; answered: Int64; transaction?: Int64; budgetMs: number; at?: SqlReadAt; after?: Int64; foreignKeys?: boolean; looseQuotes?: boolean; again?: boolean; piece?: Int64; session?: SqlSessionCall; since?: Int64; user?: string; });
   }
 
 declare class SqlReply {

@@ -16955,6 +16955,7 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     this.changes = null;
     this.budgetMs = null;
     this.since = null;
+    this.user = null;
     if (args) {
       if (args.client !== undefined && args.client !== null) {
         this.client = args.client;
@@ -16988,6 +16989,9 @@ const ChangeRequest = module.exports.ChangeRequest = class {
       }
       if (args.since !== undefined && args.since !== null) {
         this.since = args.since;
+      }
+      if (args.user !== undefined && args.user !== null) {
+        this.user = args.user;
       }
     }
   }
@@ -17060,6 +17064,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
           input.skip(ftype);
         }
         break;
+        case 8:
+        if (ftype == Thrift.Type.STRING) {
+          this.user = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -17111,6 +17122,11 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.I64, 7);
       output.writeI64(this.since);
+      output.writeFieldEnd();
+    }
+    if (this.user !== null && this.user !== undefined) {
+      output.writeFieldBegin('user', Thrift.Type.STRING, 8);
+      output.writeString(this.user);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -17556,6 +17572,7 @@ const SessionRequest = module.exports.SessionRequest = class {
     this.timeoutMs = null;
     this.budgetMs = null;
     this.since = null;
+    this.user = null;
     if (args) {
       if (args.client !== undefined && args.client !== null) {
         this.client = args.client;
@@ -17584,6 +17601,9 @@ const SessionRequest = module.exports.SessionRequest = class {
       }
       if (args.since !== undefined && args.since !== null) {
         this.since = args.since;
+      }
+      if (args.user !== undefined && args.user !== null) {
+        this.user = args.user;
       }
     }
   }
@@ -17640,6 +17660,13 @@ const SessionRequest = module.exports.SessionRequest = class {
           input.skip(ftype);
         }
         break;
+        case 7:
+        if (ftype == Thrift.Type.STRING) {
+          this.user = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -17681,6 +17708,11 @@ const SessionRequest = module.exports.SessionRequest = class {
       output.writeI64(this.since);
       output.writeFieldEnd();
     }
+    if (this.user !== null && this.user !== undefined) {
+      output.writeFieldBegin('user', Thrift.Type.STRING, 7);
+      output.writeString(this.user);
+      output.writeFieldEnd();
+    }
     output.writeFieldStop();
     output.writeStructEnd();
     return;
@@ -17691,6 +17723,7 @@ const SessionClient = module.exports.SessionClient = class {
   constructor(args) {
     this.client = null;
     this.budgetMs = null;
+    this.user = null;
     if (args) {
       if (args.client !== undefined && args.client !== null) {
         this.client = args.client;
@@ -17701,6 +17734,9 @@ const SessionClient = module.exports.SessionClient = class {
         this.budgetMs = args.budgetMs;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field budgetMs is unset!');
+      }
+      if (args.user !== undefined && args.user !== null) {
+        this.user = args.user;
       }
     }
   }
@@ -17729,6 +17765,13 @@ const SessionClient = module.exports.SessionClient = class {
           input.skip(ftype);
         }
         break;
+        case 3:
+        if (ftype == Thrift.Type.STRING) {
+          this.user = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -17748,6 +17791,11 @@ const SessionClient = module.exports.SessionClient = class {
     if (this.budgetMs !== null && this.budgetMs !== undefined) {
       output.writeFieldBegin('budgetMs', Thrift.Type.I32, 2);
       output.writeI32(this.budgetMs);
+      output.writeFieldEnd();
+    }
+    if (this.user !== null && this.user !== undefined) {
+      output.writeFieldBegin('user', Thrift.Type.STRING, 3);
+      output.writeString(this.user);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -22374,6 +22422,7 @@ const SqlRequest = module.exports.SqlRequest = class {
     this.piece = null;
     this.session = null;
     this.since = null;
+    this.user = null;
     if (args) {
       if (args.database !== undefined && args.database !== null) {
         this.database = args.database;
@@ -22441,6 +22490,9 @@ const SqlRequest = module.exports.SqlRequest = class {
       }
       if (args.since !== undefined && args.since !== null) {
         this.since = args.since;
+      }
+      if (args.user !== undefined && args.user !== null) {
+        this.user = args.user;
       }
     }
   }
@@ -22584,6 +22636,13 @@ const SqlRequest = module.exports.SqlRequest = class {
           input.skip(ftype);
         }
         break;
+        case 18:
+        if (ftype == Thrift.Type.STRING) {
+          this.user = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -22685,6 +22744,11 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.I64, 17);
       output.writeI64(this.since);
+      output.writeFieldEnd();
+    }
+    if (this.user !== null && this.user !== undefined) {
+      output.writeFieldBegin('user', Thrift.Type.STRING, 18);
+      output.writeString(this.user);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

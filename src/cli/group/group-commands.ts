@@ -56,9 +56,10 @@ Actions:
 A node created with --ephemeral or --while is a lock: nobody else can create it
 while it exists. If its holder dies or is partitioned, it is deleted after ten
 seconds. --while sets BARISTA_NODE to the path and BARISTA_FENCE to a fencing
-token, which increases with each holder. It keeps the lock until all processes
-of its command have ended, and exits with the command's status. It terminates
-them if the lock is lost, or if barista itself is killed.
+token, which increases with each holder. It keeps the lock until its command
+and the command's workers have ended, but not for daemons, and exits with the
+command's status. It terminates them if the lock is lost, or if barista itself
+is killed.
 
 The value "-" reads standard input. With --json, get prints {"path", "value",
 "version", "created", "changed", "session"}, and watch prints {"path", "value",

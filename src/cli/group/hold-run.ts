@@ -7,6 +7,7 @@ import { remainingMsOf } from '../../client/group/group-session.js';
 import { binary } from '../../client/library.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { libraryClient } from '../kv/library-client.js';
+import { printMessage } from '../print-message.js';
 import { GracefulShutdown } from '../server/graceful-shutdown.js';
 import { GRACE_MS, Job } from './job.js';
 import type { TreeTask } from './tree-task.js';
@@ -15,6 +16,8 @@ import type { TreeTask } from './tree-task.js';
 const MARGIN_MS = 500;
 /** A signal within this many milliseconds of the first is a copy, such as `timeout` and `npm run` send. */
 const REPEAT_MS = 500;
+/** The most processes that a message names. */
+const NAMED_MAX = 10;
 
 /**
  * Holds an ephemeral node until this command is stopped, or its job has ended. Returns the exit status. Rejects if the
@@ -63,7 +66,11 @@ export async function holdNode(
     () => undefined,
   );
   const leftMs = (): number => Math.min(remainingMsOf(session) - MARGIN_MS, removedAt + GRACE_MS - performance.now());
-  job = new Job(whileRuns, { BARISTA_NODE: held.path, BARISTA_FENCE: `${held.index}` }, leftMs);
+  job = new Job(whileRuns, { BARISTA_NODE: held.path, BARISTA_FENCE: `${held.index}` }, leftMs, (awaited) => {
+    const names = awaited.slice(0, NAMED_MAX).map(({ name, pid }) => `${printable(name)} (${Math.abs(pid)})`);
+    const more = awaited.length > NAMED_MAX ? ` and ${awaited.length - NAMED_MAX} more` : '';
+    printMessage(`the command has ended, but ${printable(held.path)} stays locked for ${names.join(', ')}${more}`);
+  });
   const status = await job.ended;
   watching.abort();
   if (!job.isOverdue) return signalled?.status ?? status;

@@ -1,18 +1,21 @@
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
+import { JobDescriptor } from './job-descriptor.js';
 import { type JobProcess, JobProcesses, sendSignal } from './job-processes.js';
 import { JobWatchdog } from './job-watchdog.js';
 
 /** The milliseconds between two checks of the deadline, and between two searches for processes while the shell runs. */
 const CHECK_MS = 100;
 const SEARCH_MS = 1_000;
+/** The processes that outlive the shell are named after this many milliseconds. */
+const REPORT_MS = 2_000;
 /** A job gets SIGTERM this many milliseconds before its deadline. */
 export const GRACE_MS = 1_500;
 
-/** A shell command with all processes that it starts. None of them runs beyond a deadline. */
+/** A shell command with all processes that it starts. None runs beyond a deadline, except the daemons of a finished job. */
 export class Job {
-  /** Resolves to the exit status of the shell, once all processes have ended. */
+  /** Resolves to the exit status of the shell, once the job has ended. */
   readonly ended: Promise<number>;
   /** True if the job was stopped because of its deadline. */
   isOverdue = false;
@@ -28,22 +31,32 @@ export class Job {
   /** The processes that got SIGTERM; null before `stop`. */
   #terminated: ReadonlySet<number> | null = null;
   #isKilled = false;
+  #reportAt = Number.POSITIVE_INFINITY;
+  readonly #onWait: (awaited: readonly JobProcess[]) => void;
 
-  /** `leftMs` returns the milliseconds until the deadline, which may move. */
-  constructor(command: string, env: Readonly<Record<string, string>>, leftMs: () => number) {
+  /** `leftMs` returns the milliseconds until the deadline, which may move. `onWait` is called once, if the job outlives its shell. */
+  constructor(
+    command: string,
+    env: Readonly<Record<string, string>>,
+    leftMs: () => number,
+    onWait: (awaited: readonly JobProcess[]) => void,
+  ) {
+    this.#onWait = onWait;
     const id = randomUUID();
     const watchdog = new JobWatchdog(id);
     watchdog.arm(leftMs(), []);
     // A job may take a second lock, and its processes then belong to both jobs.
     const ids = `${process.env['BARISTA_JOB_IDS'] ?? ''} ${id}`.trim();
+    const descriptor = new JobDescriptor(id);
     const shell = spawn(command, {
       shell: true,
-      stdio: 'inherit',
+      stdio: descriptor.stdio,
       env: { ...process.env, ...env, BARISTA_JOB_IDS: ids },
       detached: this.#hasGroup,
     });
+    descriptor.close();
     this.#shell = shell.pid;
-    this.#processes = shell.pid === undefined ? null : new JobProcesses(shell.pid, id, this.#hasGroup);
+    this.#processes = shell.pid === undefined ? null : new JobProcesses(shell.pid, id, this.#hasGroup, descriptor);
     shell.on('error', () => this.#shellExited(1)).once('exit', (status) => this.#shellExited(status ?? 1));
     this.ended = this.#supervise(watchdog, leftMs);
   }
@@ -66,12 +79,12 @@ export class Job {
       this.#isKilled ||= leftMs() <= 0;
       if (this.isOverdue) this.stop();
       const isDue = performance.now() >= armAt;
-      if (!isDue && !this.#isKilled && this.#status === null) continue;
-      const targets = this.#targetsOf(this.#running());
-      if (targets.length === 0 && this.#status !== null) {
+      if (this.#status !== null && !this.#isAwaited()) {
         watchdog.release();
         return this.#status;
       }
+      if (!isDue && !this.#isKilled) continue;
+      const targets = this.#targetsOf(this.#running());
       if (this.#isKilled) for (const target of targets) sendSignal(target, 'SIGKILL');
       if (!isDue) continue;
       watchdog.arm(leftMs(), targets);
@@ -79,7 +92,18 @@ export class Job {
     }
   }
 
+  /** True while processes keep the lock after the shell. In a job that was stopped, a daemon may have been at work too. */
+  #isAwaited(): boolean {
+    const awaited = this.#terminated === null ? (this.#processes?.workers() ?? []) : this.#running();
+    if (awaited.length > 0 && performance.now() >= this.#reportAt) {
+      this.#reportAt = Number.POSITIVE_INFINITY;
+      this.#onWait(awaited);
+    }
+    return awaited.length > 0;
+  }
+
   #shellExited(status: number): void {
+    this.#reportAt = performance.now() + REPORT_MS;
     this.#status = status;
     if (this.#terminated === null) return;
     // A program that the shell was about to start may have missed the signal.

@@ -20,6 +20,8 @@ export interface GroupAskOptions<Reply> extends GroupRules<Reply> {
   /** The id of the replica to try first. Default: the nearest one. */
   readonly first?: string | null;
   readonly trace?: Trace;
+  /** The most milliseconds for one member, if that is less than the route would allow. */
+  readonly attemptMsMax?: number;
 }
 
 /** Sends a request to the members until one replies, as `GroupRetry` directs. The group applies it at most once. */
@@ -30,14 +32,15 @@ export async function askMembers<Name extends BudgetedName>(
   options: GroupAskOptions<GroupCalls[Name][1]>,
 ): Promise<GroupCalls[Name][1]> {
   type Reply = GroupCalls[Name][1];
-  const { what, deadline, waitMs, pin, first = null, trace } = options;
+  const { what, deadline, waitMs, pin, first = null, trace, attemptMsMax = Number.POSITIVE_INFINITY } = options;
   const startedAt = performance.now();
   const retry = new GroupRetry(name, request, options);
   const send: Ask<MemberResponse<Reply>> = (connection, timeoutMs, done) => {
     const received: Done<Reply> = (outcome) => done(retry.received(outcome));
     const attempt = retry.attempt(deadline.leftMs);
     const verdict = route.restores?.verdictOn(connection) ?? 'usable';
-    if (verdict === 'usable') connection.call(name, attempt, timeoutMs, received as Done<never>);
+    if (verdict === 'usable')
+      connection.call(name, attempt, Math.min(timeoutMs, attemptMsMax), received as Done<never>);
     else received(fail(refusalOf(verdict)));
   };
   const isEnough = (response: MemberResponse<Reply>): boolean => retry.isEnough(response);
@@ -45,7 +48,8 @@ export async function askMembers<Name extends BudgetedName>(
     const compared = route.restores?.start(deadline.leftMs) ?? null;
     if (compared !== null) await deadline.run<void>(what, (done) => void compared.then(() => done(succeed(undefined))));
     for (;;) {
-      const waitsMs = retry.round(deadline.leftMs);
+      // A member without a leader must say so before the attempt times out.
+      const waitsMs = retry.round(Math.min(deadline.leftMs, attemptMsMax / 2));
       let outcome: Outcome<MemberResponse<Reply>>;
       try {
         const isWatch = waitMs !== undefined;

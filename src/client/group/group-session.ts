@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { assert } from '../../base/outcome.js';
+import { SILENT_MS_MIN } from '../../net/limits.js';
 import { checkOptions, Deadline, type OptionNames, startStopwatch } from '../session/arguments.js';
 import { TIMEOUT_MS, TIMEOUT_MS_MAX } from '../session/limits.js';
 import { retrying } from '../session/retrying.js';
@@ -18,6 +19,11 @@ const TTL_MS = 10_000;
 const TTL_MS_MIN = 1_000;
 /** The number of heartbeats per TTL. */
 const HEARTBEATS_PER_TTL = 4;
+/** The share of the TTL, and the least milliseconds, after which a heartbeat is also sent to the next member. */
+const HEDGE_SHARE = 0.07;
+const HEDGE_MS_MIN = 200;
+/** A longer timeout would close the connection, on which the first heartbeat may still be acknowledged. */
+const HEDGE_MS_MAX = 0.7 * SILENT_MS_MIN;
 /** Milliseconds before a heartbeat or a close is repeated, after the client's own call limit has rejected it. */
 const RETRY_MS = 50;
 
@@ -135,8 +141,7 @@ class LiveSession implements GroupSession {
     try {
       const leftMs = this.#ttlMs - this.#sinceHeartbeatMs();
       if (leftMs <= 0) throw expired(this.#ttlMs);
-      const how = { what: 'session', deadline: new Deadline(leftMs, undefined) };
-      await askMembers(this.#client.route, 'keepSession', { client: this.id }, how);
+      await this.#keep(leftMs);
       this.#sinceHeartbeatMs = sentMs;
     } catch (thrown) {
       const error = toBaristaError(thrown);
@@ -144,7 +149,31 @@ class LiveSession implements GroupSession {
       if (this.#sinceHeartbeatMs() >= this.#ttlMs) return this.#lose(expired(this.#ttlMs, error));
       if (error.code === 'ERR_OVERLOADED') return this.#scheduleHeartbeat(RETRY_MS);
     }
-    this.#scheduleHeartbeat();
+    // The TTL counts from the sending, so a slow heartbeat shortens the pause.
+    this.#scheduleHeartbeat(this.#ttlMs / HEARTBEATS_PER_TTL - sentMs());
+  }
+
+  /**
+   * Resolves when the group has acknowledged a heartbeat. A silent member would use up most of the TTL, so a second request
+   * soon tries each member briefly. The first keeps waiting, because all members may just be slow.
+   */
+  async #keep(leftMs: number): Promise<void> {
+    const settled = new AbortController();
+    const how = { what: 'session', deadline: new Deadline(leftMs, settled.signal) };
+    const [route, request] = [this.#client.route, { client: this.id }];
+    const attemptMsMax = Math.ceil(Math.min(Math.max(HEDGE_SHARE * this.#ttlMs, HEDGE_MS_MIN), HEDGE_MS_MAX));
+    let timer: NodeJS.Timeout | undefined;
+    try {
+      await new Promise<void>((resolve, reject) => {
+        askMembers(route, 'keepSession', request, how).then(resolve, reject);
+        timer = setTimeout(() => {
+          askMembers(route, 'keepSession', request, { attemptMsMax, ...how }).then(resolve, () => undefined);
+        }, attemptMsMax).unref();
+      });
+    } finally {
+      clearTimeout(timer);
+      settled.abort();
+    }
   }
 
   #lose(cause: BaristaError): void {

@@ -41,6 +41,27 @@ function afterTrim({ first, fork = FORK, replayed = 4, hasParent = true }) {
 }
 
 test.for([
+  ['ends with the segment', { room: 64, length: 64 }, false],
+  ['continues in the next segment', { room: 64, length: 65 }, true],
+  ['continues there because of a page header', { room: 8_200, length: 8_190 }, true],
+  [
+    'is left over in a recycled segment',
+    { room: 16_000, length: 99_999, bytes: recycled(SEGMENT_BYTES - 16_000) },
+    false,
+  ],
+])('a last record that %s', ([, { room, length, bytes = segmentAt(START) }, isTorn]) => {
+  const data = mkdtempSync(join(tmpdir(), 'barista-timelines-'));
+  onTestFinished(() => rmSync(data, { recursive: true }));
+  mkdirSync(join(data, 'pg_wal'));
+  new Uint32Array(bytes.buffer)[(SEGMENT_BYTES - room) / 4] = length;
+  writeFileSync(join(data, 'pg_wal', PARENT), bytes);
+  const [files, position] = [new TimelineFiles({ data }), { timeline: 4, lsn: START + SEGMENT_BYTES - room }];
+  expect(files.isTornAt(position)).toBe(isTorn);
+  const received = [0, length - 1, length + 1_000];
+  expect(received.map((more) => files.hasGapAt(position, position.lsn + more))).toEqual([false, false, true]);
+});
+
+test.for([
   ['is empty', { first: upTo(0) }],
   ['ends some pages before the fork', { first: upTo(16_384) }],
   ['ends within the page of the fork', { first: upTo(FORK - 1_000) }],

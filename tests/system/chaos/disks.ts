@@ -23,12 +23,12 @@ export interface SmallDisk {
 const isRoot = process.getuid?.() === 0;
 
 /** A file system of its own in memory, so that it can be filled; or why there is none. */
-export function mountSmallDisk(path: string): SmallDisk | string {
+export function mountSmallDisk(path: string, mib = SMALL_DISK_MIB): SmallDisk | string {
   if (process.platform !== 'linux' || !isRoot) return 'a small file system can be mounted by root on Linux only';
   unmountLeftovers();
   mkdirSync(path, { recursive: true });
   try {
-    run('mount', ['-t', 'tmpfs', '-o', `size=${SMALL_DISK_MIB}m`, `${SMALL_DISK_NAME}-${process.pid}`, path]);
+    run('mount', ['-t', 'tmpfs', '-o', `size=${mib}m`, `${SMALL_DISK_NAME}-${process.pid}`, path]);
   } catch (thrown) {
     return `a small file system could not be mounted: ${messageOf(thrown)}`;
   }

@@ -22,6 +22,8 @@ const STANDBY_TIMEOUTS_MAX = 3;
 
 const FOREIGN_DATA =
   "its database is not the group's, as after a promotion or a restore by hand, and does not count in the election: start the other members";
+const LOST_WAL =
+  'it cannot replay all WAL that it has received, and does not count in the election: start the other members';
 
 export interface AgentParts extends ControllerParts, TermParts {
   /** True if clients connect to the server directly, where their responses cannot be held. */
@@ -137,6 +139,7 @@ export class Agent {
     const problems = [
       this.#parts.server.fault?.message ?? null,
       isForeign && this.#record?.isReady === false ? FOREIGN_DATA : null,
+      this.#standby.hasLostWal && this.#record?.isReady === false ? LOST_WAL : null,
       this.#standby.isRebuildDue ? 'its database must be copied again, which waits for barista postgres resume' : null,
       this.#controller.problem,
       isFailing ? failure.error.message : this.#standby.rebuildFailure,

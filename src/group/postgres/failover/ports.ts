@@ -129,6 +129,13 @@ export interface Replayed {
   readonly system: string | null;
   /** The newest timeline whose history it has. A promotion takes that for the parent of the new timeline. */
   readonly target: number;
+  /**
+   * True if an incomplete record follows the position, and continues in the next segment. If a timeline forks there,
+   * PostgreSQL streams it from that next segment, and so never gets its start.
+   */
+  readonly isTorn: boolean;
+  /** True if this run of the server has received whole records beyond the position, which it cannot read. */
+  readonly hasGap: boolean;
 }
 
 export interface StandbyStatus {
@@ -173,6 +180,8 @@ export interface Server {
   readonly directPort: number | undefined;
   /** Null while nothing is known to keep the server from serving clients. */
   readonly fault: ServerFault | null;
+  /** True if the standby has failed again and again to replay the WAL that it has received. */
+  readonly isStranded: boolean;
   save(dataStatus: DataStatus): void;
   /** Copies the settings of the primary. */
   takeSettings(settings: string): void;
@@ -185,6 +194,8 @@ export interface Server {
    * deleted.
    */
   copy(upstream: Upstream, dataStatus: DataStatus, keepsOld: boolean, done: Done<void>): void;
+  /** Stops the standby, and gives it the primary's WAL segment at `fork`. False if the primary no longer has that. */
+  fetchFork(upstream: Upstream, fork: Lsn, done: Done<boolean>): void;
   /** True if a rewind is available, and cheaper than a copy. The server must be running. */
   isWorthRewinding(done: Done<boolean>): void;
   /** False only if the WAL from `from` up to `end` is known to hold no commit. */
@@ -209,7 +220,8 @@ export interface Server {
   replayed(isUrgent: boolean, done: Done<Replayed | null>): void;
   /** Streams from the primary. `member` is the name under which commits are acknowledged; null: none are. */
   follow(upstream: Upstream, member: number | null): void;
-  standbyStatus(done: Done<StandbyStatus>): void;
+  /** Nothing may delay the replay until it has passed `fork`, the start of the primary's timeline. */
+  standbyStatus(fork: Lsn, done: Done<StandbyStatus>): void;
   /**
    * False if the primary has another database, or no longer has the WAL that follows `replayed`, or the WAL that a
    * server needs before it can open.

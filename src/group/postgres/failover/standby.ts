@@ -15,7 +15,7 @@ import type {
 } from './ports.js';
 import { FOREIGN, type PrimaryRecord, timelineOf } from './record.js';
 import { call, type Task } from './task.js';
-import { isAscending, isBehind, isPrefixOf, type Position } from './timeline.js';
+import { isAscending, isBehind, isFork, isPrefixOf, type Lsn, type Position } from './timeline.js';
 
 /** The milliseconds between two measurements of the lag. */
 const MEASURE_MS = 1_000;
@@ -24,6 +24,11 @@ const STALLED_MS = 2_000;
 /** The pause before a server that keeps exiting is started again. It doubles up to the maximum. */
 const RESTART_MS = 50;
 const RESTART_MS_MAX = 5_000;
+/** After this many milliseconds at a fork, a standby that streams is given the segment of the fork. */
+const FORK_MS = 5_000;
+/** The pause between two copies for a stranded standby. Each sets data aside, so it doubles up to the maximum. */
+const RECOPY_MS = 15_000;
+const RECOPY_MS_MAX = 24 * 3_600_000;
 
 export interface StandbyParts {
   readonly server: Server;
@@ -38,6 +43,8 @@ export class Standby {
   behind: NonNullable<MemberState['behind']> | null = null;
   /** True if the data needs a rebuild, but failover is paused. */
   isRebuildDue = false;
+  /** True if the member reports no position, because it cannot replay all WAL that it has had. */
+  hasLostWal = false;
   readonly #parts: StandbyParts;
   /** The primary that the server streams from; null while it is fenced. */
   #upstream: Upstream | null = null;
@@ -50,17 +57,32 @@ export class Standby {
   #startedAt = Number.NEGATIVE_INFINITY;
   #measuredAt = 0;
   #progress = { lsn: 0, at: 0 };
+  /** Since when the server has been streaming without passing a fork; null if it is not at one. */
+  #atForkSince: number | null = null;
+  /** The last fork whose segment was fetched in this epoch. */
+  #fetchedFork: Lsn | null = null;
+  /** The copies that have replaced stranded data in this epoch, and the earliest time of the next. */
+  #recopies = { count: 0, dueAt: 0 };
 
   constructor(parts: StandbyParts) {
     this.#parts = parts;
   }
 
-  /** True if the server streams and its data is consistent. */
+  /** True if the server streams, and acknowledges commits. */
   get isStreaming(): boolean {
-    const { server } = this.#parts;
+    const upstream = this.#upstream;
     return (
-      server.role === 'standby' && this.#upstream !== null && this.behind !== null && server.dataStatus?.counts === true
+      this.#parts.server.role === 'standby' && upstream !== null && this.behind !== null && this.#canReplay(upstream)
     );
+  }
+
+  /**
+   * PostgreSQL acknowledges WAL that it has flushed, even beyond a gap, but an election counts only replayed WAL. So a
+   * standby must have replayed a record of the primary's timeline before it may acknowledge any.
+   */
+  #canReplay({ timeline }: Upstream): boolean {
+    const { dataStatus, isStranded } = this.#parts.server;
+    return dataStatus?.counts === true && dataStatus.floor?.timeline === timeline && !isStranded;
   }
 
   /** True if the running server has streamed at some time, so that its data is a state of the group's database. */
@@ -80,6 +102,8 @@ export class Standby {
   }
 
   forgetFailures(): void {
+    this.#fetchedFork = null;
+    this.#recopies = { count: 0, dueAt: 0 };
     this.#failedRebuilds = { count: 0, message: '' };
   }
 
@@ -89,6 +113,8 @@ export class Standby {
     this.#upstream = null;
     this.position = null;
     this.behind = null;
+    this.#atForkSince = null;
+    this.hasLostWal = false;
     this.#parts.server.fence();
   }
 
@@ -103,12 +129,16 @@ export class Standby {
 
   /** Takes one step towards following the primary of the record, or towards a position if there is no primary. */
   *step(record: PrimaryRecord, view: GroupView): Task<void> {
-    const { server } = this.#parts;
+    const { server, clock } = this.#parts;
     const upstream = upstreamOf(record);
     const dataStatus = this.dataStatusIn(record, view);
     this.isRebuildDue = false;
     if (dataStatus === null || dataStatus.followed === 0) return yield* this.#rebuild(record, view, null);
     if (upstream !== null && record.settings !== undefined) server.takeSettings(record.settings);
+    if (upstream !== null && server.isStranded && server.fault === null && clock.now() >= this.#recopies.dueAt) {
+      if (record.isPaused !== true) return yield* this.#replaceStranded(record, view);
+      this.isRebuildDue = true;
+    }
     if (upstream !== null && this.#upstream !== null && server.role === 'standby')
       return yield* this.#monitor(record, view, upstream);
     // Data that has been on the primary's timeline is a prefix of it.
@@ -118,7 +148,7 @@ export class Standby {
       dataStatus.group === view.id &&
       server.role === 'standby'
     ) {
-      return this.#follow(upstream, dataStatus, view);
+      return this.#follow(upstream, view);
     }
     const replayed = yield* this.locate(record, view);
     if (replayed === null || upstream === null) return;
@@ -135,7 +165,9 @@ export class Standby {
       hasManualWrites: undefined,
     };
     server.save(next);
-    this.#follow(upstream, next, view);
+    if (position !== null && replayed.isTorn && isFork(position.lsn, upstream.history))
+      return yield* this.#passFork(record, view, upstream, position.lsn);
+    this.#follow(upstream, view);
   }
 
   /** Takes one step towards a fenced standby that has replayed all its WAL. Returns null until then, and sets `position`. */
@@ -165,7 +197,14 @@ export class Standby {
       return null;
     }
     this.#starts = 0;
+    this.hasLostWal = counts && position !== null && floor !== undefined && isBehind(position, floor);
     if (position === null || (floor !== undefined && isBehind(position, floor))) return replayed;
+    if (replayed.hasGap && counts && floor?.timeline === target) {
+      // The member may have acknowledged commits beyond the gap, so it must not report less, even after a restart.
+      server.save({ ...dataStatus, floor: { timeline: target, lsn: position.lsn + 1 } });
+      this.position = null;
+      return null;
+    }
     if (!counts) server.save({ ...dataStatus, counts: true, floor: position, role: 'standby' });
     else if (dataStatus.role !== 'standby') server.save({ ...dataStatus, role: 'standby' });
     this.position = position;
@@ -190,42 +229,85 @@ export class Standby {
     yield* call<void>((done) => server.startStandby(done));
   }
 
-  #follow(upstream: Upstream, { counts }: DataStatus, { self }: GroupView): void {
+  #follow(upstream: Upstream, { self }: GroupView): void {
     if (this.#upstream === null) this.#progress = { lsn: 0, at: this.#parts.clock.now() };
     this.#upstream = upstream;
-    this.#parts.server.follow(upstream, counts ? self : null);
+    this.#parts.server.follow(upstream, this.#canReplay(upstream) ? self : null);
   }
 
   *#monitor(record: PrimaryRecord, view: GroupView, upstream: Upstream): Task<void> {
     const { server, clock } = this.#parts;
     const dataStatus = server.dataStatus as DataStatus;
     // The address or the secret of the primary may have changed.
-    this.#follow(upstream, dataStatus, view);
-    if (this.behind !== null && clock.now() < this.#measuredAt + MEASURE_MS) return;
+    this.#follow(upstream, view);
+    // Commits may be waiting for this member to reach the primary's timeline.
+    const isUrgent = dataStatus.floor?.timeline !== upstream.timeline;
+    if (!isUrgent && this.behind !== null && clock.now() < this.#measuredAt + MEASURE_MS) return;
     this.#measuredAt = clock.now();
     const fences = this.#fences;
-    const { isOpen, behind, replayed } = yield* call<StandbyStatus>((done) => server.standbyStatus(done));
+    const [, fork = 0] = upstream.history.at(-1) ?? [];
+    const { isOpen, behind, replayed } = yield* call<StandbyStatus>((done) => server.standbyStatus(fork, done));
     if (fences !== this.#fences) return;
-    // A WAL receiver also counts as streaming between its request and the primary's refusal.
-    const keepsStreaming = behind !== null && this.behind !== null;
+    // A WAL receiver also counts as streaming between its request and the primary's refusal. Two urgent
+    // measurements can both fall into that time.
+    const keepsStreaming = !isUrgent && behind !== null && this.behind !== null;
     this.behind = behind;
     if (keepsStreaming || replayed !== this.#progress.lsn) this.#progress = { lsn: replayed, at: clock.now() };
     if (behind !== null) this.#starts = 0;
-    const [, fork = 0] = upstream.history.at(-1) ?? [];
     if (isOpen && replayed > fork && (!dataStatus.counts || dataStatus.floor?.timeline !== upstream.timeline)) {
       const { timeline } = upstream;
       server.save({ ...dataStatus, counts: true, followed: timeline, floor: { timeline, lsn: 0 }, role: 'standby' });
+      this.#follow(upstream, view);
     } else if (isOpen && dataStatus.role !== 'standby') server.save({ ...dataStatus, role: 'standby' });
+
+    const isAtFork = behind !== null && isFork(replayed, upstream.history);
+    this.#atForkSince = isAtFork ? (this.#atForkSince ?? clock.now()) : null;
+    if (this.#atForkSince !== null && clock.now() >= this.#atForkSince + FORK_MS)
+      return yield* this.#passFork(record, view, upstream, replayed);
+
     if (clock.now() < this.#progress.at + STALLED_MS) return;
     this.#progress = { lsn: replayed, at: clock.now() };
     const canCatchUp = yield* call<boolean>((done) => server.canCatchUp(upstream, replayed, done));
     if (!canCatchUp && fences === this.#fences) yield* this.#rebuild(record, view, null);
   }
 
-  *#rebuild(record: PrimaryRecord, view: GroupView, diverged: Position | null): Task<void> {
+  /** Helps a standby whose replay cannot pass a fork: first with the primary's segment, and then with a new copy. */
+  *#passFork(record: PrimaryRecord, view: GroupView, upstream: Upstream, fork: Lsn): Task<void> {
+    const { server, log } = this.#parts;
+    if (server.fault?.kind === 'space') return;
+    if (this.#fetchedFork === fork) return yield* this.#rebuild(record, view, null, true);
+
+    this.fence();
+    const fences = this.#fences;
+    const fetching = call<boolean>((done) => server.fetchFork(upstream, fork, done));
+    const isFetched = yield* this.#reported(fetching);
+    if (fences === this.#fences) this.#fetchedFork = fork;
+    if (isFetched) log.info({}, 'this member has fetched the first WAL segment of the new timeline');
+  }
+
+  *#replaceStranded(record: PrimaryRecord, view: GroupView): Task<void> {
+    const { clock, log } = this.#parts;
+    const recopies = this.#recopies;
+    log.warn({}, 'PostgreSQL cannot replay its WAL: copying the database again');
     try {
-      yield* this.#replaceData(record, view, diverged);
-      this.forgetFailures();
+      yield* this.#rebuild(record, view, null, true);
+      recopies.count += 1;
+    } finally {
+      // Until then the server is started as usual, because an operator may remove the cause.
+      recopies.dueAt = clock.now() + backoffMs(RECOPY_MS, recopies.count, RECOPY_MS_MAX);
+    }
+  }
+
+  #rebuild(record: PrimaryRecord, view: GroupView, diverged: Position | null, isStranded = false): Task<void> {
+    return this.#reported(this.#replaceData(record, view, diverged, isStranded));
+  }
+
+  /** Runs a repair of the data, and keeps its failure for the status. */
+  *#reported<T>(repair: Task<T>): Task<T> {
+    try {
+      const result = yield* repair;
+      this.#failedRebuilds = { count: 0, message: '' };
+      return result;
     } catch (thrown) {
       this.#failedRebuilds = { count: this.#failedRebuilds.count + 1, message: messageOf(thrown) };
       throw thrown;
@@ -233,7 +315,7 @@ export class Standby {
   }
 
   /** Replaces the data by the primary's. `diverged` is the end of WAL that the primary lacks; null if there is none. */
-  *#replaceData(record: PrimaryRecord, view: GroupView, diverged: Position | null): Task<void> {
+  *#replaceData(record: PrimaryRecord, view: GroupView, diverged: Position | null, isStranded: boolean): Task<void> {
     const { server, log } = this.#parts;
     const upstream = upstreamOf(record);
     const dataStatus = this.dataStatusIn(record, view);
@@ -246,7 +328,8 @@ export class Standby {
     const isOwn = dataStatus !== null && (dataStatus.group ?? view.id) === view.id;
     // An interrupted rewind may have brought commits of a former primary.
     const isRewoundToOther = dataStatus?.followed === 0 && dataStatus.rewindsTo !== upstream.timeline;
-    const keepsAll = !isOwn || dataStatus.hasManualWrites === true || isRewoundToOther;
+    // Nothing is known about WAL that cannot be replayed.
+    const keepsAll = !isOwn || isStranded || dataStatus.hasManualWrites === true || isRewoundToOther;
     // Commits after the fork were not acknowledged, unless they did not wait for the standbys or a disk lost them.
     const [, fork = 0] = upstream.history.find(([ancestor]) => ancestor === diverged?.timeline) ?? [];
     const hasCommits = diverged !== null && (yield* call<boolean>((done) => server.hasCommits(fork, diverged, done)));

@@ -20,6 +20,11 @@ export function isPrefixOf({ timeline: own, lsn }: Position, timeline: number, h
   return own === timeline || history.some(([ancestor, upTo]) => ancestor === own && lsn <= upTo);
 }
 
+/** True if a timeline of the history ends at `lsn`. */
+export function isFork(lsn: Lsn, history: History): boolean {
+  return history.some(([, upTo]) => upTo === lsn);
+}
+
 /** True if timelines and fork positions ascend, as in every history that a correct promotion writes. */
 export function isAscending(history: History, timeline: number): boolean {
   return history.every(([ancestor, upTo], at) => {

@@ -1,13 +1,12 @@
 import { basename, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import type pg from 'pg';
 import { messageOf } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
 import type { AccessSummary } from '../failover/record.js';
 import { auditRules, type MatchingRule } from './access-audit.js';
 import { type AccessRule, selectHostRules } from './access-rules.js';
 import { type Configuration, RULES_FILE, userRulesOffset } from './configuration.js';
-import { ControlConnection } from './control-connection.js';
+import { type ControlConfig, ControlConnection } from './control-connection.js';
 
 /** The milliseconds after which a failed review is repeated. */
 const RETRY_MS = 250;
@@ -23,7 +22,7 @@ const RULES_QUERY = `with rules as (
     (select json_object_agg(file, encode(pg_read_binary_file(file), 'base64')) from (select distinct file from rules) files)`;
 
 export interface AccessReviewParts {
-  readonly address: pg.ClientConfig;
+  readonly address: ControlConfig;
   readonly configuration: Configuration;
   /** The data directory, as the user knows it. */
   readonly data: string;
@@ -68,10 +67,12 @@ export class AccessReview {
   async #run(): Promise<void> {
     this.#isRunning = true;
     const begun = performance.now();
+    // The shared connection may be busy with a statement that takes minutes.
+    const connection = new ControlConnection(this.#parts.address);
     while (this.#isDue && !this.#isClosed) {
       this.#isDue = false;
       try {
-        await this.#review();
+        await this.#review(connection);
       } catch (thrown) {
         this.#isDue = true;
         const closed = this.#withdraw() ? ', so the direct port refuses new clients' : '';
@@ -80,6 +81,7 @@ export class AccessReview {
         await pause(RETRY_MS, undefined, { ref: false });
       }
     }
+    connection.close();
     this.#isRunning = false;
   }
 
@@ -96,11 +98,10 @@ export class AccessReview {
     }
   }
 
-  async #review(): Promise<void> {
-    const { address, configuration, apply } = this.#parts;
+  async #review(connection: ControlConnection): Promise<void> {
+    const { configuration, apply } = this.#parts;
     const written = configuration.rules;
-    // The shared connection may be busy with a statement that takes minutes.
-    const row = await ControlConnection.once(address, RULES_QUERY);
+    const row = await connection.row(RULES_QUERY);
     if (this.#isClosed) return;
     if (configuration.rules !== written) {
       this.#isDue = true;

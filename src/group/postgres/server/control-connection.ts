@@ -6,13 +6,21 @@ export const OWN_ROLE = 'barista';
 
 /** The time within which a healthy server responds, in milliseconds. */
 export const RESPONSE_MS = 10_000;
+/** The milliseconds in which a login finishes after the release of a lock. */
+const UNLOCKED_MS = 2_000;
 
 /** The SQLSTATE of a server that is starting or shutting down. */
 export const CANNOT_CONNECT_NOW = '57P03';
 
 /** The SQLSTATEs of a database that does not exist, and of one that accepts no connections. */
-const NO_DATABASE = '3D000';
+export const NO_DATABASE = '3D000';
 export const CLOSED_DATABASE = '55000';
+
+/** The SQLSTATE of a statement or login that has given up waiting for a lock. */
+export const LOCKED = '55P03';
+
+/** The rows of `pg_stat_activity`. The view itself also reads catalogs, on which users may hold locks. */
+export const ACTIVITY = 'pg_stat_get_activity(null)';
 
 /** The databases that Barista connects to, in order. A restore of `pg_dumpall --clean` drops one at a time. */
 export const DATABASES = ['postgres', 'template1'] as const;
@@ -25,18 +33,32 @@ const SESSION_SETTINGS = [
   'lock_timeout=0',
   'idle_session_timeout=0',
   'search_path=pg_catalog',
-  'session_preload_libraries=',
-  'local_preload_libraries=',
+  'role=none',
+  'idle_in_transaction_session_timeout=0',
+  'exit_on_error=off',
+  'standard_conforming_strings=on',
+  'extra_float_digits=1',
+  'client_min_messages=error',
+  'update_process_title=on',
+  'jit=off',
+  'max_parallel_workers_per_gather=0',
+  'work_mem=4MB',
+  'temp_file_limit=-1',
   'log_statement=none',
   'log_min_duration_statement=-1',
   // The standbys need not acknowledge Barista's own writes.
   'synchronous_commit=local',
 ];
+const NO_LIBRARIES = ['session_preload_libraries=', 'local_preload_libraries='];
 const SESSION_SETTINGS_FROM_17 = ['transaction_timeout=0', 'event_triggers=off'];
 
 /** Returns the `options` of Barista's own connections to a server of this major version. */
-export function sessionOptions(version: number): string {
-  return [...SESSION_SETTINGS, ...(version >= 17 ? SESSION_SETTINGS_FROM_17 : [])]
+export function sessionOptions(version: number, loadsLibraries = false): string {
+  return [
+    ...SESSION_SETTINGS,
+    ...(loadsLibraries ? [] : NO_LIBRARIES),
+    ...(version >= 17 ? SESSION_SETTINGS_FROM_17 : []),
+  ]
     .map((setting) => `-c ${setting}`)
     .join(' ');
 }
@@ -59,26 +81,41 @@ export class QueryError extends BaristaError {
 /** A login that failed because of its database. */
 class DatabaseError extends QueryError {}
 
+/** Waits for work that is repeated periodically, and so may be skipped while a user holds a lock that it needs. */
+export async function unlessLocked(work: Promise<void>): Promise<void> {
+  try {
+    await work;
+  } catch (thrown) {
+    if (!isLocked(thrown)) throw thrown;
+  }
+}
+
+function isLocked(thrown: unknown): boolean {
+  return thrown instanceof QueryError && thrown.state === LOCKED;
+}
+
 export type Row = readonly unknown[];
+
+export interface ControlConfig extends pg.ClientConfig {
+  readonly replication?: 'true';
+  /** Resolves to true if a lock explains why a login has not finished. */
+  readonly isLoginLocked?: () => Promise<boolean>;
+}
 
 /** Barista's own connection to a server. It connects on demand, and every call has a time limit. */
 export class ControlConnection {
-  readonly #config: pg.ClientConfig;
+  readonly #config: ControlConfig;
   /** The database that the next connection tries first. */
   #database: string;
   #client: { readonly client: pg.Client; readonly connected: Promise<unknown> } | null = null;
 
-  constructor(config: pg.ClientConfig & { readonly replication?: 'true' }) {
+  constructor(config: ControlConfig) {
     this.#config = { user: OWN_ROLE, application_name: 'barista', ssl: false, ...config };
     this.#database = config.database ?? DATABASES[0];
   }
 
   /** Opens a connection for one statement. */
-  static async once(
-    config: ConstructorParameters<typeof ControlConnection>[0],
-    sql: string,
-    limitMs = RESPONSE_MS,
-  ): Promise<Row> {
+  static async once(config: ControlConfig, sql: string, limitMs = RESPONSE_MS): Promise<Row> {
     const connection = new ControlConnection(config);
     try {
       return await connection.row(sql, limitMs);
@@ -87,7 +124,7 @@ export class ControlConnection {
     }
   }
 
-  /** Resolves to the first row of a statement. Rejects with a `QueryError`, or with ERR_TIMEOUT. */
+  /** Resolves to the first row of the last statement. Rejects with a `QueryError`, or with ERR_TIMEOUT. */
   async row(text: string, limitMs = RESPONSE_MS): Promise<Row> {
     const untried = DATABASES.filter((name) => name !== this.#database);
     for (;;) {
@@ -109,21 +146,30 @@ export class ControlConnection {
 
   async #row(text: string, limitMs: number): Promise<Row> {
     const { client, connected } = this.#client ?? this.#connect();
-    let timer: NodeJS.Timeout | undefined;
-    const limit = new Promise<never>((_, reject) => {
-      // If this process was suspended, the response is waiting to be read.
-      timer = setTimeout(() => {
-        timer = setTimeout(() => reject(unresponsive()), 100);
-      }, limitMs);
-    });
     try {
-      const result = connected.then(() => client.query<unknown[]>({ text, rowMode: 'array' }));
-      return (await Promise.race([result, limit])).rows[0] ?? [];
+      await this.#untilLoggedIn(connected, limitMs);
+      const results = await within(limitMs, client.query<unknown[]>({ text, rowMode: 'array' }));
+      return [results].flat().at(-1)?.rows[0] ?? [];
     } catch (thrown) {
-      if (this.#client?.client === client) this.close();
-      throw thrown instanceof BaristaError ? thrown : new QueryError(thrown);
-    } finally {
-      clearTimeout(timer);
+      const error = thrown instanceof BaristaError ? thrown : new QueryError(thrown);
+      // Another login could wait for the same lock, and each abandoned one would use up a connection.
+      if (this.#client?.client === client && !isLocked(error)) this.close();
+      throw error;
+    }
+  }
+
+  /** A login reads catalogs before its `lock_timeout` applies. */
+  async #untilLoggedIn(connected: Promise<unknown>, limitMs: number): Promise<void> {
+    try {
+      await within(limitMs, connected);
+    } catch (thrown) {
+      const { isLoginLocked } = this.#config;
+      if (!(thrown instanceof BaristaError) || thrown.code !== 'ERR_TIMEOUT' || isLoginLocked === undefined)
+        throw thrown;
+      if (await isLoginLocked())
+        throw new QueryError(Object.assign(new Error('logins wait for a lock on a system catalog'), { code: LOCKED }));
+      // The lock may have been released a moment ago.
+      await within(UNLOCKED_MS, connected);
     }
   }
 
@@ -141,10 +187,26 @@ export class ControlConnection {
       if (this.#client?.client === client) this.#client = null;
     });
     const connected = client.connect().catch((thrown: unknown) => {
+      if (this.#client?.client === client) this.close();
       const error = new DatabaseError(thrown);
       throw [NO_DATABASE, CLOSED_DATABASE].includes(error.state) ? error : thrown;
     });
     this.#client = { client, connected };
     return this.#client;
+  }
+}
+
+async function within<T>(limitMs: number, response: Promise<T>): Promise<T> {
+  let timer: NodeJS.Timeout | undefined;
+  const limit = new Promise<never>((_, reject) => {
+    // If this process was suspended, the response is waiting to be read.
+    timer = setTimeout(() => {
+      timer = setTimeout(() => reject(unresponsive()), 100);
+    }, limitMs);
+  });
+  try {
+    return await Promise.race([response, limit]);
+  } finally {
+    clearTimeout(timer);
   }
 }

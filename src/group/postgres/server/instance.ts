@@ -1,19 +1,22 @@
 import { type FSWatcher, watch } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
-import type pg from 'pg';
 import { BaristaError } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
 import { AccessReview } from './access-review.js';
 import { ARCHIVE_QUERY, type Archiver } from './archiver.js';
 import { type Configuration, type Pinned, USER_FILES } from './configuration.js';
 import {
+  ACTIVITY,
   CANNOT_CONNECT_NOW,
+  type ControlConfig,
   ControlConnection,
   DATABASES,
+  LOCKED,
   OWN_ROLE,
   QueryError,
   type Row,
   sessionOptions,
+  unlessLocked,
 } from './control-connection.js';
 import type { LinkedFiles } from './linked-files.js';
 import type { Postmaster } from './postmaster.js';
@@ -23,6 +26,8 @@ import type { Workspace } from './workspace.js';
 const HEALTH_MS = 2_000;
 /** The most milliseconds that a primary may take to start, including its recovery. */
 const START_MS = 600_000;
+/** The milliseconds for which a query waits for a lock. A longer wait would delay the responses that the primary holds. */
+const LOCK_MS = 100;
 /** An unused replication slot is reported once it retains this many bytes of WAL. */
 const SLOT_BYTES_MAX = 2 ** 30;
 
@@ -48,10 +53,8 @@ const BEST_DATABASE = `select current_database()::text, (select datname::text
  * A restore of `pg_dumpall --clean` drops every role that it can. A privilege on `template0`, which no dump covers,
  * protects Barista's role in an adopted database. In any other, the role owns `template0`.
  */
-const PROTECT_ROLE = `do $$ begin
-  if exists (select from pg_database where datname = 'template0' and datdba <> '${OWN_ROLE}'::regrole) then
-    grant connect on database template0 to ${OWN_ROLE};
-  end if; end $$`;
+const IS_ROLE_DROPPABLE = `select datdba <> '${OWN_ROLE}'::regrole from pg_database where datname = 'template0'`;
+const PROTECT_ROLE = `grant connect on database template0 to ${OWN_ROLE}`;
 
 export interface InstanceParts {
   readonly workspace: Workspace;
@@ -82,7 +85,7 @@ export class Instance {
   readonly archiver: Archiver;
   readonly #linkedFiles: LinkedFiles;
   /** The configuration of a connection to the server. */
-  readonly address: pg.ClientConfig;
+  readonly address: ControlConfig;
   readonly #connection: ControlConnection;
   readonly #configuration: Configuration;
   readonly #review: AccessReview;
@@ -102,8 +105,9 @@ export class Instance {
     this.#linkedFiles = linkedFiles;
     this.role = role;
     this.postmaster = postmaster;
-    this.address = { host: workspace.sockets, port, options: sessionOptions(workspace.installation.version) };
-    this.#connection = new ControlConnection(this.address);
+    const options = sessionOptions(workspace.installation.version);
+    this.address = { host: workspace.sockets, port, options, isLoginLocked: () => postmaster.isLoginLocked() };
+    this.#connection = new ControlConnection({ ...this.address, options: `${options} -c lock_timeout=${LOCK_MS}` });
     this.#configuration = configuration;
     this.#pinned = pinned;
     const apply = (hostRules: readonly string[]): void => this.pin({ hostRules });
@@ -154,15 +158,12 @@ export class Instance {
       const row = await this.row(sql);
       if (!this.hasOpened) this.#review.request();
       this.hasOpened = true;
-      await this.#repeatEarlyReload();
+      await unlessLocked(this.#repeatEarlyReload());
       if (performance.now() < this.#checkedAt + HEALTH_MS) return row;
       this.#checkedAt = performance.now();
       await this.postmaster.probe();
-      const [pending, slot] = await this.row(HEALTH);
-      this.pendingRestart = pending as readonly string[];
-      this.staleSlot = slot as string | null;
-      await this.#checkAsSuperuser();
-      await this.#leaveLockedDatabase();
+      await unlessLocked(this.#checkHealth());
+      await unlessLocked(this.#leaveLockedDatabase());
       await this.#linkedFiles.refresh();
       return row;
     } catch (thrown) {
@@ -171,13 +172,17 @@ export class Instance {
     }
   }
 
-  async #checkAsSuperuser(): Promise<void> {
+  async #checkHealth(): Promise<void> {
+    const [pending, slot] = await this.row(HEALTH);
+    this.pendingRestart = pending as readonly string[];
+    this.staleSlot = slot as string | null;
+
     const [isSuperuser] = await this.row('select rolsuper from pg_roles where rolname = current_user');
     // A role that was altered is reported on its own, and its connection must stay open for the repair.
     if (isSuperuser !== true) return;
     if (this.archiver.observe(await this.row(ARCHIVE_QUERY))) this.postmaster.reload();
     if (this.role !== 'primary') return;
-    if (!this.#isRoleProtected) await this.row(PROTECT_ROLE);
+    if (!this.#isRoleProtected && (await this.row(IS_ROLE_DROPPABLE))[0] === true) await this.row(PROTECT_ROLE);
     this.#isRoleProtected = true;
     if (this.verifier === null) return;
     // A restored dump brings the password of an earlier epoch. The row stays locked until its transaction ends.
@@ -204,12 +209,15 @@ export class Instance {
   }
 
   /** Restores the attributes of Barista's role through its open connection, before the next login needs them. */
-  async repairRole(): Promise<void> {
+  async checkRole(): Promise<void> {
+    const [isIntact] = await this.row(
+      `select rolsuper and rolcanlogin and rolreplication from pg_roles where rolname = '${OWN_ROLE}'`,
+    );
     try {
-      await this.row(`alter role ${OWN_ROLE} superuser login replication`);
+      if (isIntact !== true) await this.row(`alter role ${OWN_ROLE} superuser login replication`);
       this.isRoleDamaged = false;
     } catch (thrown) {
-      if (!(thrown instanceof QueryError)) throw thrown;
+      if (!(thrown instanceof QueryError) || thrown.state === LOCKED) throw thrown;
       this.isRoleDamaged = true;
     }
   }
@@ -226,7 +234,7 @@ export class Instance {
   async endSessions(which: 'all' | 'direct'): Promise<void> {
     const filter = which === 'direct' ? 'client_addr is not null' : 'pid <> pg_backend_pid()';
     await this.row(
-      `select count(pg_terminate_backend(pid)) from pg_stat_activity where backend_type = 'client backend' and ${filter}`,
+      `select count(pg_terminate_backend(pid)) from ${ACTIVITY} where backend_type = 'client backend' and ${filter}`,
     );
   }
 

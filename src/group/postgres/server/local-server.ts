@@ -23,13 +23,15 @@ import { type DirectOptions, DirectPort, scramVerifier, streamingPassword } from
 import { Archiver } from './archiver.js';
 import { adoptDatabase, createDatabase, obstacleToAdoption } from './bootstrap.js';
 import { Configuration, type Pinned } from './configuration.js';
-import { ControlConnection, OWN_ROLE, QueryError, type Row } from './control-connection.js';
+import { ACTIVITY, ControlConnection, OWN_ROLE, QueryError, unlessLocked } from './control-connection.js';
 import { Custody } from './custody.js';
 import { DataDirectory } from './data-directory.js';
+import { fetchForkSegment } from './fork-segment.js';
 import { Instance } from './instance.js';
 import { LinkedFiles } from './linked-files.js';
 import { Postmaster, stopOrphan } from './postmaster.js';
 import { Rebuild } from './rebuild.js';
+import { ReplayWatch } from './replay-watch.js';
 import { ServerLog } from './server-log.js';
 import { ServiceCheck } from './service-check.js';
 import { demandedLimits, type Limits, limitsInLog } from './standby-limits.js';
@@ -52,10 +54,15 @@ const OPEN_GRACE_MS = 5_000;
 const REWOUND_BYTES_MIN = 256 * 1024 * 1024;
 /** A new primary skips this many transaction ids beyond the last that it knows of, so that `txid_status` is not misled. */
 const SKIPPED_XIDS = 5_000;
+const XIDS_PER_QUERY = 1_000;
 
 /** A receiver whose WAL the primary has removed also has this status, for a moment of each attempt. */
 const IS_STREAMING = `status = 'streaming' and (written_lsn > receive_start_lsn or
-  pid in (select pid from pg_stat_activity where backend_start < clock_timestamp() - interval '250 ms'))`;
+  pid in (select pid from ${ACTIVITY} where backend_start < clock_timestamp() - interval '250 ms'))`;
+
+/** True if the replay pauses between two attempts, although more WAL has arrived. */
+const IS_RETRYING = `pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn() and
+  exists (select from ${ACTIVITY} where wait_event = 'RecoveryRetrieveRetryInterval')`;
 
 /** The settings that the guarantees need, and that never change. The command line overrides every file. */
 const FIXED_SETTINGS = {
@@ -64,6 +71,8 @@ const FIXED_SETTINGS = {
   log_destination: 'stderr',
   log_min_messages: 'warning',
   lc_messages: 'C',
+  // A login that waits for a lock shows only in the title of its process.
+  update_process_title: 'on',
   fsync: 'on',
   wal_level: 'replica',
   wal_log_hints: 'on',
@@ -106,6 +115,7 @@ export class LocalServer implements Server {
   readonly #rebuild: Rebuild;
   readonly #serverLog: ServerLog;
   readonly #check: ServiceCheck;
+  readonly #replay = new ReplayWatch();
   #instance: Instance | null = null;
   /** Why the last server exited unexpectedly; null once another accepts connections. */
   #exit: string | null = null;
@@ -117,7 +127,7 @@ export class LocalServer implements Server {
   #ignoresApplyDelay = false;
   /** The password that the running primary has for its standbys. */
   #password: string | null = null;
-  /** Since when `replayed` has been waiting for the replay to end, and for the server to open. */
+  /** Since when the member has been waiting for the replay to end, and for the server to open. */
   #replayingSince: number | null = null;
   #closedSince: number | null = null;
 
@@ -185,6 +195,10 @@ export class LocalServer implements Server {
     return this.#check.fault;
   }
 
+  get isStranded(): boolean {
+    return this.#replay.isStranded;
+  }
+
   /** The Unix socket of the server. */
   get socket(): string {
     return this.#workspace.socketOf(this.#direct.port ?? SOCKET_PORT);
@@ -226,6 +240,7 @@ export class LocalServer implements Server {
         : `and keep ${data}, which may be the only current copy`;
       return `PostgreSQL has exited: ${this.#exit}. Fix that, ${advice}`;
     }
+    if (this.isStranded) return 'PostgreSQL cannot replay its WAL, and acknowledges no commits until it has a new copy';
     if (access?.problem != null) return access.problem;
     if (this.archive?.isFailing === true) {
       const log = join(this.#workspace.folder, 'postgresql.log');
@@ -264,6 +279,21 @@ export class LocalServer implements Server {
     perform(done, async () => {
       await this.#source.listen();
       await this.#rebuild.copy(dataStatus, keepsOld).catch(blamePrimary);
+      this.#replay.reset();
+    });
+  }
+
+  fetchFork(upstream: Upstream, fork: Lsn, done: Done<boolean>): void {
+    perform(done, async () => {
+      const [mode] = await this.#running().row('show archive_mode');
+      await this.#stop('fast');
+
+      this.#source.openForTools(upstream);
+      const primary = new ControlConnection(this.#rebuild.primary);
+      const parts = { workspace: this.#workspace, timelines: this.#timelines, primary, archives: mode === 'always' };
+      return fetchForkSegment(parts, upstream, fork)
+        .catch(blamePrimary)
+        .finally(() => primary.close());
     });
   }
 
@@ -304,6 +334,7 @@ export class LocalServer implements Server {
     this.#source.openForTools(upstream);
     perform(done, async () => {
       await this.#rebuild.rewind(upstream.timeline).catch(blamePrimary);
+      this.#replay.reset();
       // The rewind has brought the primary's stamp.
       this.#custody.renewStamp();
     });
@@ -400,6 +431,7 @@ export class LocalServer implements Server {
       // The end of its log may arrive after its exit.
       await pause(20);
       if (!instance.hasOpened) this.#limits = { ...this.#limits, ...limitsInLog(this.#serverLog.tail) };
+      if (instance.role === 'standby') this.#replay.exited(this.#serverLog.tail);
       const exit = signal ?? this.#serverLog.lastErrors;
       if (exit !== this.#exit || instance.hasOpened) this.#log.warn({}, `PostgreSQL exited unexpectedly: ${exit}`);
       this.#exit = exit;
@@ -440,28 +472,47 @@ export class LocalServer implements Server {
       await this.#checkRecovery(instance);
       if (!this.#source.isExhausted) {
         instance.postmaster.wake();
-        this.#replayingSince ??= performance.now();
-        if (isUrgent && performance.now() > this.#replayingSince + REPLAY_GRACE_MS) await this.#unblockReplay(instance);
+        if (isUrgent) await this.#unblockReplay(instance);
         return null;
       }
-      const row = await instance.rowIfOpen('select pg_last_wal_replay_lsn()::text');
+      const row = await instance.rowIfOpen('select pg_last_wal_replay_lsn()::text, pg_last_wal_receive_lsn()::text');
       const target = this.#timelines.newest;
       if (row === null) {
         this.#closedSince ??= performance.now();
-        return performance.now() < this.#closedSince + OPEN_GRACE_MS ? null : { position: null, system: null, target };
+        return performance.now() < this.#closedSince + OPEN_GRACE_MS
+          ? null
+          : { position: null, system: null, target, isTorn: false, hasGap: false };
       }
-      const [system, timeline] = await identify(instance);
-      return { position: { timeline: Number(timeline), lsn: parseLsn(`${row[0]}`) }, system: `${system}`, target };
+      const lsn = parseLsn(`${row[0]}`);
+      const position = { timeline: await this.#timelineAt(lsn, target, instance), lsn };
+      const hasGap = this.#timelines.hasGapAt(position, parseLsn(`${row[1] ?? '0/0'}`));
+      return { position, system: await systemOf(instance), target, isTorn: this.#timelines.isTornAt(position), hasGap };
     });
+  }
+
+  /**
+   * Resolves to the timeline of the last replayed record. Asking the server needs a login, which waits for ever if the
+   * primary has failed with a lock on the roles. So data that is known to be on its newest timeline is not asked.
+   */
+  async #timelineAt(lsn: Lsn, newest: number, { address }: Instance): Promise<number> {
+    const [, fork = 0] = newest === 1 ? [] : (this.#timelines.historyOf(newest).at(-1) ?? []);
+    if (this.dataStatus?.counts === true && this.dataStatus.floor?.timeline === newest && lsn > fork) return newest;
+    const [, timeline] = await ControlConnection.once({ ...address, replication: 'true' }, 'IDENTIFY_SYSTEM');
+    return Number(timeline);
   }
 
   /** Removes whatever blocks the replay: client queries, a pause, or `recovery_min_apply_delay`. */
   async #unblockReplay(instance: Instance): Promise<void> {
+    this.#replayingSince ??= performance.now();
+    if (performance.now() <= this.#replayingSince + REPLAY_GRACE_MS) return;
     this.#replayingSince = performance.now();
-    const [type, event] =
+    const [type, event, lsn = '0/0', isRetrying] =
       (await instance.rowIfOpen(
-        "select wait_event_type, wait_event from pg_stat_activity where backend_type = 'startup'",
+        `select wait_event_type, wait_event, pg_last_wal_replay_lsn()::text, ${IS_RETRYING}
+          from ${ACTIVITY} where backend_type = 'startup'`,
       )) ?? [];
+    // At an invalid record, the server may never ask the relay for more.
+    this.#watchReplay(parseLsn(`${lsn}`), isRetrying === true, false);
     if (event === 'RecoveryPause' || event === 'RecoveryApplyDelay') {
       [this.#areLimitsDue, this.#ignoresApplyDelay] = [true, true];
       await this.#stop('immediate');
@@ -489,7 +540,7 @@ export class LocalServer implements Server {
     throw new BaristaError('ERR_START', 'this standby was promoted by hand: its data is set aside, and copied again');
   }
 
-  standbyStatus(done: Done<StandbyStatus>): void {
+  standbyStatus(fork: Lsn, done: Done<StandbyStatus>): void {
     perform(done, async () => {
       const instance = this.#instance;
       instance?.pin();
@@ -499,17 +550,25 @@ export class LocalServer implements Server {
       const row =
         await instance?.rowIfOpen(`select pg_last_wal_replay_lsn()::text, pg_get_wal_replay_pause_state() = 'paused',
           (select greatest(coalesce(${end} - pg_last_wal_replay_lsn(), 0), 0)::float8 from pg_stat_wal_receiver where ${IS_STREAMING}),
-          coalesce(extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000, 0)::float8`);
-      const [lsn = '0/0', isPaused, bytes = null, ms] = row ?? [];
+          coalesce(extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000, 0)::float8, ${IS_RETRYING}`);
+      const [lsn = '0/0', isPaused, bytes = null, ms, isRetrying] = row ?? [];
+      const replayed = parseLsn(`${lsn}`);
+      this.#watchReplay(replayed, isRetrying === true, bytes !== null);
       if (instance !== null) {
         this.#source.observe(instance, bytes !== null);
         if (bytes === null) instance.postmaster.wake();
         if (isPaused === true) await this.#raiseLimits();
+        if (row != null && replayed <= fork && this.#instance === instance) await this.#unblockReplay(instance);
       }
       const behind =
         bytes === null ? null : { bytes: Number(bytes), ms: bytes === 0 ? 0 : Math.max(Math.round(Number(ms)), 0) };
-      return { isOpen: row != null, behind, replayed: parseLsn(`${lsn}`) };
+      return { isOpen: row != null, behind, replayed };
     });
+  }
+
+  #watchReplay(replayed: Lsn, isRetrying: boolean, isStreaming: boolean): void {
+    if (this.fault?.kind === 'space') this.#replay.reset();
+    else this.#replay.observe({ replayed, isRetrying, isStreaming, invalidReads: this.#serverLog.invalidReads });
   }
 
   /** PostgreSQL pauses its replay when the primary raises a limit. Only a restart helps. */
@@ -558,6 +617,7 @@ export class LocalServer implements Server {
       const [isPromoted] = await instance.row(`select pg_promote(true, ${LONG_MS / 1_000})`, LONG_MS);
       if (isPromoted !== true) throw new BaristaError('ERR_CONN', 'the promotion did not finish');
       instance.role = 'primary';
+      this.#replay.reset();
       const history = this.#timelines.historyOf(config.epoch);
       this.#timelines.fillBelow(config.epoch, history);
       if (Object.keys(this.#limits).length > 0) {
@@ -575,23 +635,16 @@ export class LocalServer implements Server {
       const instance = this.#running();
       const standbyNames = standbyNamesOf(config);
       instance.pin({ standbyNames });
-      await this.#admitStandbys(instance, config);
+      await unlessLocked(this.#admitStandbys(instance, config));
       if (flushes) await instance.row("select pg_logical_emit_message(true, 'barista', '')");
       const row =
         await instance.rowIfOpen(`select current_setting('synchronous_standby_names'), pg_current_wal_flush_lsn()::text,
           pg_snapshot_xmax(pg_current_snapshot())::text,
-          array(select application_name || ' ' || flush_lsn from pg_stat_replication where usename = '${OWN_ROLE}' and flush_lsn is not null),
-          (select rolsuper and rolcanlogin and rolreplication from pg_roles where rolname = '${OWN_ROLE}')`);
+          array(select application_name || ' ' || flush_lsn from pg_stat_get_wal_senders() join ${ACTIVITY} using (pid)
+            where usesysid = (select usesysid from pg_stat_get_activity(pg_backend_pid())) and flush_lsn is not null)`);
       if (row === null) throw new BaristaError('ERR_CONN', 'PostgreSQL is shutting down');
-      const [names, flushed, xid, lines, isRoleIntact] = row as readonly [
-        string,
-        string,
-        string,
-        readonly string[],
-        boolean,
-      ];
-      if (isRoleIntact) instance.isRoleDamaged = false;
-      else await instance.repairRole();
+      const [names, flushed, xid, lines] = row as readonly [string, string, string, readonly string[]];
+      await unlessLocked(instance.checkRole());
       const standbys = new Map<number, Lsn>();
       for (const line of lines) {
         const [, member, lsn = ''] = new RegExp(`^${STANDBY_PREFIX}(\\d+) (.*)`).exec(line) ?? [];
@@ -618,8 +671,19 @@ export class LocalServer implements Server {
   }
 
   skipXids(xid: number, done: Done<void>): void {
-    const loop = `for i in 1..${SKIPPED_XIDS} + greatest(${xid} - txid_current(), 0) loop perform txid_current(); rollback; end loop;`;
-    perform(done, async () => void (await this.#running().row(`do $$ begin ${loop} end $$`, LONG_MS)));
+    perform(done, async () => {
+      const instance = this.#running();
+      const [current, hasLoops] = await instance.row(
+        "select txid_current(), exists (select from pg_language where lanname = 'plpgsql')",
+      );
+      // A database may have dropped PL/pgSQL. Separate statements are slower.
+      const batch =
+        hasLoops === true
+          ? `do $$ begin for i in 1..${XIDS_PER_QUERY} loop perform txid_current(); rollback; end loop; end $$`
+          : 'begin; select txid_current(); rollback;'.repeat(XIDS_PER_QUERY);
+      for (let left = SKIPPED_XIDS + Math.max(xid - Number(current), 0); left > 0; left -= XIDS_PER_QUERY)
+        await instance.row(batch, LONG_MS);
+    });
   }
 
   checkpoint(done: Done<void>): void {
@@ -659,11 +723,6 @@ function standbyNamesOf({ voters, self }: PrimaryConfig): string {
   const count = quorumOf(voters) - Number(voters.includes(self));
   const names = voters.filter((number) => number !== self).map((number) => `"${STANDBY_PREFIX}${number}"`);
   return count === 0 ? '' : `ANY ${count} (${names.join(', ')})`;
-}
-
-/** Resolves to the system identifier and the timeline of the last record that the server has replayed or written. */
-function identify({ address }: Instance): Promise<Row> {
-  return ControlConnection.once({ ...address, replication: 'true' }, 'IDENTIFY_SYSTEM');
 }
 
 async function systemOf(instance: Instance): Promise<string> {

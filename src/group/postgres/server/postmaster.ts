@@ -1,12 +1,13 @@
 import { type ChildProcess, execFile } from 'node:child_process';
 import { existsSync, readFileSync, readlinkSync, realpathSync, rmSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { BaristaError } from '../../../base/errors.js';
-import { RESPONSE_MS, unresponsive } from './control-connection.js';
+import { OWN_ROLE, RESPONSE_MS, unresponsive } from './control-connection.js';
 import type { ServerLog } from './server-log.js';
 import type { Workspace } from './workspace.js';
 
@@ -14,6 +15,9 @@ import type { Workspace } from './workspace.js';
 const QUIT_MS = 3_000;
 /** The milliseconds between two attempts to wake a standby. */
 const WAKE_MS = 250;
+
+/** The title of a process that logs Barista in, while it waits for a lock. */
+const LOCKED_LOGIN = new RegExp(` ${OWN_ROLE} .*\\[local\\] (?:authentication |startup )?waiting`);
 
 /** A running PostgreSQL server process. */
 export class Postmaster {
@@ -65,6 +69,14 @@ export class Postmaster {
     });
   }
 
+  /** Resolves to true if a login of Barista waits for a lock. Rejects with ERR_TIMEOUT if the server has hung since. */
+  async isLoginLocked(): Promise<boolean> {
+    const titles = await titlesOfChildren(this.#child.pid).catch(() => []);
+    if (!titles.some((title) => LOCKED_LOGIN.test(title))) return false;
+    await this.probe();
+    return true;
+  }
+
   /** Shuts the server down: cleanly for up to `fastMs`, then immediately, and at last by SIGKILL. */
   async stop(fastMs: number): Promise<void> {
     const exits = (ms: number): Promise<boolean> =>
@@ -113,6 +125,14 @@ export async function stopOrphan(data: string): Promise<void> {
 function childrenOf(pid: number | undefined): readonly number[] {
   const path = `/proc/${pid}/task/${pid}/children`;
   return existsSync(path) ? (readFileSync(path, 'utf8').match(/\d+/g) ?? []).map(Number) : [];
+}
+
+async function titlesOfChildren(pid: number | undefined): Promise<readonly string[]> {
+  const children = childrenOf(pid);
+  if (children.length > 0)
+    return Promise.all(children.map((child) => readFile(`/proc/${child}/cmdline`, 'latin1').catch(() => '')));
+  const { stdout } = await promisify(execFile)('ps', ['-Aww', '-o', 'ppid=', '-o', 'args=']);
+  return stdout.split('\n').filter((line) => Number.parseInt(line, 10) === pid);
 }
 
 function signal(pid: number, name: NodeJS.Signals): void {

@@ -15,6 +15,9 @@ const TAIL_MAX = 4_000;
 const CANCELLED_WAIT = 'wait for synchronous replication';
 /** PostgreSQL logs this at each reload. A forged one only causes another review of the access rules. */
 const RELOAD = 'received SIGHUP, reloading';
+/** PostgreSQL logs this once at the end of its WAL, but at each attempt to read a damaged record that it has streamed. */
+const INVALID_RECORD =
+  /LOG: .*(?:incorrect (?:resource manager|prev-link)|invalid (?:magic|record|resource|info bits)|contrecord|unexpected pageaddr)/;
 
 export interface LogEvents {
   readonly onCancelledWait: () => void;
@@ -25,6 +28,8 @@ export interface LogEvents {
 export class ServerLog {
   /** The end of the current server's log. It is for display: clients can write any text into it. */
   tail = '';
+  /** About how often the replay has met an invalid record. */
+  invalidReads = 0;
   readonly #path: string;
   readonly #log: Log;
   readonly #events: LogEvents;
@@ -44,6 +49,7 @@ export class ServerLog {
       const text = chunk.toString();
       const has = (phrase: string): boolean => (this.tail.slice(1 - phrase.length) + text).includes(phrase);
       if (has(CANCELLED_WAIT)) this.#events.onCancelledWait();
+      if (INVALID_RECORD.test(text)) this.invalidReads += 1;
       if (has(RELOAD)) this.#events.onReload();
       this.tail = (this.tail + text).slice(-TAIL_MAX);
       if (this.#log.debug !== undefined)

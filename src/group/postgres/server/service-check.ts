@@ -6,7 +6,16 @@ import { messageOf } from '../../../base/errors.js';
 import { systemCodeOf } from '../../../base/file-error.js';
 import type { Log } from '../../../base/log.js';
 import type { ServerFault } from '../failover/ports.js';
-import { CANNOT_CONNECT_NOW, CLOSED_DATABASE, ControlConnection, QueryError } from './control-connection.js';
+import {
+  CANNOT_CONNECT_NOW,
+  CLOSED_DATABASE,
+  ControlConnection,
+  LOCKED,
+  NO_DATABASE,
+  OWN_ROLE,
+  QueryError,
+  sessionOptions,
+} from './control-connection.js';
 import type { Instance } from './instance.js';
 import { RELAY_PORT, type Workspace } from './workspace.js';
 
@@ -26,9 +35,14 @@ const NOT_LISTENING = ['ENOENT', 'ECONNREFUSED', CANNOT_CONNECT_NOW];
 /** The errors that come from load, which would move to the next primary: no free connection, memory, backlog or descriptor. */
 const OVERLOADED = ['53300', '53200', 'EAGAIN', 'EMFILE'];
 /** The errors that concern only Barista's role or database. */
-const OWN_LOGIN = ['28000', CLOSED_DATABASE];
-/** Unlike Barista's other sessions, this one keeps the settings that can fail a client's login, such as libraries. */
-const LOGIN_OPTIONS = '-c statement_timeout=0 -c idle_session_timeout=0';
+const OWN_LOGIN = ['28000', '42501', CLOSED_DATABASE, NO_DATABASE];
+/** The errors that other sessions cause: a lock, a timeout behind one, a deadlock, a recovery conflict, or a termination. */
+const INTERRUPTED = [LOCKED, '57014', '40P01', '40001', '57P01'];
+/** Tells whether the libraries of a login come from the settings of Barista's role or database, and not from the server's. */
+const HAS_OWN_LIBRARIES = `select exists (select from pg_db_role_setting, unnest(setconfig) setting
+  where setting ~ '^(session|local)_preload_libraries=' and (setrole <> 0 or setdatabase <> 0)
+    and setrole in (0, '${OWN_ROLE}'::regrole::oid)
+    and setdatabase in (0, (select oid from pg_database where datname = current_database())))`;
 
 /** Checks periodically what a client needs from the server: space for a commit, and a new connection. */
 export class ServiceCheck {
@@ -38,6 +52,7 @@ export class ServiceCheck {
   #space: ServerFault | null = null;
   /** The consecutive failed logins at one run of the server; null after one that succeeded. */
   #logins: { readonly instance: Instance; readonly count: number; readonly fault: ServerFault } | null = null;
+  #wasSlow = false;
   #isClosed = false;
 
   constructor(workspace: Workspace, running: () => Instance | null, log: Log) {
@@ -71,25 +86,37 @@ export class ServiceCheck {
   async #checkLogin(): Promise<void> {
     const instance = this.#running();
     if (instance === null) return;
-    const fault = await loginFault(this.#workspace, instance);
+    const fault = await loginFault(this.#workspace, instance, this.#wasSlow);
+    this.#wasSlow = fault === 'slow';
     const before = this.#logins?.instance === instance ? this.#logins.count : 0;
-    this.#logins = fault === null ? null : { instance, count: before + 1, fault };
+    this.#logins = fault === null || fault === 'slow' ? null : { instance, count: before + 1, fault };
   }
 }
 
-async function loginFault(workspace: Workspace, { address, hasOpened }: Instance): Promise<ServerFault | null> {
+/** `mayWait`: the last login was slow, and may not have finished. */
+async function loginFault(
+  workspace: Workspace,
+  { address, hasOpened, postmaster }: Instance,
+  mayWait: boolean,
+): Promise<ServerFault | 'slow' | null> {
   if (!existsSync(workspace.socketOf(RELAY_PORT)))
     return { kind: 'socket', message: `the sockets in ${workspace.sockets} were deleted: restarting PostgreSQL` };
   if (!hasOpened) return null;
   try {
-    await ControlConnection.once({ ...address, options: LOGIN_OPTIONS }, '');
+    // A login that waits for a lock keeps its process, so further ones would use up the connections.
+    if (mayWait && (await postmaster.isLoginLocked())) return 'slow';
+    // Unlike Barista's other sessions, this one loads the libraries that can fail a client's login.
+    await ControlConnection.once({ ...address, options: sessionOptions(workspace.installation.version, true) }, '');
     return null;
   } catch (thrown) {
     // A slow login is load too. A server that hangs fails Barista's other queries.
-    if (!(thrown instanceof QueryError) || [...OVERLOADED, ...OWN_LOGIN].includes(thrown.state)) return null;
+    if (!(thrown instanceof QueryError) || INTERRUPTED.includes(thrown.state)) return 'slow';
+    if ([...OVERLOADED, ...OWN_LOGIN].includes(thrown.state)) return null;
     const refusal = `PostgreSQL accepts no new connections (${thrown.message})`;
-    return NOT_LISTENING.includes(thrown.state)
-      ? { kind: 'socket', message: `${refusal}: restarting it` }
+    if (NOT_LISTENING.includes(thrown.state)) return { kind: 'socket', message: `${refusal}: restarting it` };
+    const [isOwn] = await ControlConnection.once(address, HAS_OWN_LIBRARIES).catch(() => []);
+    return isOwn === true
+      ? null
       : { kind: 'login', message: `${refusal}: fix that, then run barista postgres restart` };
   }
 }

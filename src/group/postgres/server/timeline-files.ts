@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatLsn, type History, type Lsn, parseLsn } from '../failover/timeline.js';
-import { endsBefore } from './wal-segment.js';
+import { formatLsn, type History, type Lsn, type Position, parseLsn } from '../failover/timeline.js';
+import { endOfRecord, endsBefore, isFilled } from './wal-segment.js';
 import type { Workspace } from './workspace.js';
 
 const HISTORY = /^[0-9A-F]{8}\.history$/;
@@ -82,6 +82,28 @@ export class TimelineFiles {
     if (endsBefore(join(this.#folder, first), startOf(first, this.#sizeOf(first)), fork)) this.trim(parent);
   }
 
+  /** True if the record after the end of the replayed WAL continues in the next segment. */
+  isTornAt(position: Position): boolean {
+    const segment = this.#segmentAt(position);
+    if (segment === null) return false;
+    const [, start, bytes] = segment;
+    return isFilled(...segment) && endOfRecord(...segment, position.lsn) > start + bytes;
+  }
+
+  /** True if the WAL up to `received` has more after the end of the replayed WAL than a part of one record. */
+  hasGapAt(position: Position, received: Lsn): boolean {
+    if (received <= position.lsn) return false;
+    const segment = this.#segmentAt(position);
+    return segment === null || endOfRecord(...segment, position.lsn) <= received;
+  }
+
+  #segmentAt({ timeline, lsn }: Position): readonly [path: string, start: Lsn, bytes: number] | null {
+    const name = this.#segmentsBetween(lsn, lsn).find((one) => timelineIn(one) === timeline);
+    if (name === undefined) return null;
+    const bytes = this.#sizeOf(name);
+    return [join(this.#folder, name), startOf(name, bytes), bytes];
+  }
+
   /** Hides the timelines after this one from PostgreSQL. Their segments, which were never replayed, keep a suffix. */
   trim(timeline: number): void {
     for (const name of this.#named(SEGMENT)) {
@@ -111,8 +133,17 @@ export class TimelineFiles {
   }
 }
 
+/** Returns the name of the segment file that begins at `start`. */
+export function segmentName(timeline: number, start: Lsn, segmentBytes: number): string {
+  return [timeline, Math.floor(start / 2 ** 32), (start % 2 ** 32) / segmentBytes].map(hexOf).join('');
+}
+
 function nameOf(timeline: number): string {
-  return `${timeline.toString(16).toUpperCase().padStart(8, '0')}.history`;
+  return `${hexOf(timeline)}.history`;
+}
+
+function hexOf(number: number): string {
+  return number.toString(16).toUpperCase().padStart(8, '0');
 }
 
 function startOf(segment: string, segmentBytes: number): Lsn {

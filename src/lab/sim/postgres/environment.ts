@@ -12,6 +12,7 @@ export interface Environment<Machine> {
   readonly hasWitness: boolean;
   readonly cutReply: 'refused' | 'silent';
   readonly clockRate: number;
+  hasStranded: boolean;
   trace(line: string): void;
   after(ms: number, run: () => void): void;
   machine(number: number): Machine;

@@ -58,6 +58,7 @@ interface Running {
 export class ModelServer implements Server {
   readonly settings = '';
   isAdmitting = false;
+  isStranded = false;
   readonly #world: Environment<ServerMachine>;
   readonly #machine: ServerMachine;
   #running: Running | null = null;
@@ -126,7 +127,12 @@ export class ModelServer implements Server {
     const primary = this.#reach(upstream, upstream.directPort !== undefined);
     if (primary === null || !this.#data.receive(primary.#data, recordsMax)) return;
     running.streamedAt = this.#world.now;
+    // A receiver flushes and acknowledges WAL even if the replay never reaches it.
+    const isStuck = this.#data.obstacle !== null && this.#data.lsn < primary.#data.lsn;
+    if (isStuck) this.#world.hasStranded = true;
+    this.isStranded = isStuck && this.#data.obstacle === 'looping';
     if (member === null) return;
+    if (isStuck) this.#world.checker.fail(`member ${member} acknowledges WAL that it cannot replay`);
     primary.#running?.flushed.set(member, this.#data.lsn);
     primary.#acknowledge();
   }
@@ -217,8 +223,20 @@ export class ModelServer implements Server {
     const swap = (): undefined => {
       if (!keepsOld) this.#world.checker.discard(this.#machine.data, copy as Database, this.#machine.number);
       Object.assign(this.#machine, { data: copy, dataStatus });
+      this.isStranded = false;
     };
     this.#perform('copy', done, [read, read, swap], () => undefined);
+  }
+
+  fetchFork(upstream: Upstream, _fork: Lsn, done: Done<boolean>): void {
+    let isFetched = false;
+    const read = (): boolean => {
+      const primary = this.#reach(upstream);
+      if (primary === null || this.#machine.isFull) return false;
+      isFetched = this.#data.fetchFork(primary.#data);
+      return true;
+    };
+    this.#perform('fetch', done, [() => void this.crash(false), read], () => isFetched);
   }
 
   isWorthRewinding(done: Done<boolean>): void {
@@ -309,8 +327,14 @@ export class ModelServer implements Server {
   replayed(_isUrgent: boolean, done: Done<Replayed | null>): void {
     this.#query(done, ({ source, fencedAt }) => {
       if (source !== null && (fencedAt === null || this.#world.now < fencedAt)) return null;
-      const { position, system, target } = this.#data;
-      return { position, system: position === null ? null : system, target };
+      const { position, system, target, obstacle } = this.#data;
+      return {
+        position,
+        system: position === null ? null : system,
+        target,
+        isTorn: obstacle === 'torn',
+        hasGap: false,
+      };
     });
   }
 
@@ -320,7 +344,7 @@ export class ModelServer implements Server {
     this.#data.learn(upstream.timeline, upstream.history);
   }
 
-  standbyStatus(done: Done<StandbyStatus>): void {
+  standbyStatus(_fork: Lsn, done: Done<StandbyStatus>): void {
     this.#query(done, ({ streamedAt }) => {
       const behind = this.#world.now < streamedAt + 500 ? { bytes: 0, ms: 0 } : null;
       const { position } = this.#data;

@@ -21,6 +21,8 @@ export interface FailoverHistory {
   readonly acknowledgements: number;
   /** True if another member replaced a primary whose disk was full. */
   readonly hasTakeover: boolean;
+  /** True if a standby received WAL that it could not replay. */
+  readonly hasStranded: boolean;
   /** The steps of operations at which a machine crashed. */
   readonly crashSteps: ReadonlySet<string>;
 }
@@ -132,6 +134,7 @@ export function playFailovers(seed: number, onTrace?: (line: string) => void): F
     epochs,
     acknowledgements: checker.promises,
     hasTakeover,
+    hasStranded: world.hasStranded,
     crashSteps: world.crashSteps,
   };
 }

@@ -10,11 +10,19 @@ export interface WalRecord {
   readonly lsn: Lsn;
 }
 
+/**
+ * Why a standby receives a new timeline, but cannot replay it. `torn`: its last record is incomplete. `hidden`: the same,
+ * without evidence in its files. `lasting`: only a new copy helps. `looping`: the same, and the server reports it.
+ */
+export const OBSTACLES = ['torn', 'hidden', 'lasting', 'looping'] as const;
+
 /** The data directory of a modelled PostgreSQL. */
 export class Database {
   readonly system: string;
   /** True after an interrupted rewind. */
   isDamaged = false;
+  /** What keeps it from passing a fork at the end of its WAL; null if nothing does. */
+  obstacle: (typeof OBSTACLES)[number] | null = null;
   /** The evidence of its last run, and the stamp that Barista wrote into it before that. */
   hasLeftRecovery = false;
   wasStartedByHand = false;
@@ -64,6 +72,7 @@ export class Database {
   append(): WalRecord {
     const record = { timeline: this.target, lsn: this.lsn + 1 };
     this.#wal.push(record);
+    this.obstacle = null;
     return record;
   }
 
@@ -113,13 +122,27 @@ export class Database {
     for (let left = recordsMax; left > 0 && this.lsn < primary.lsn; left--) {
       const next = primary.at(this.lsn + 1) as WalRecord;
       const isFork = next.timeline !== this.at(this.lsn)?.timeline;
+      if (isFork && this.obstacle !== null) break;
       if (isFork && this.#shadow === null) {
         this.#shadow = { upTo: Math.max(this.lsn - (this.lsn % SEGMENT_RECORDS), 1), isRead: false };
         break;
       }
       this.#shadow = null;
       this.#wal.push(next);
+      this.obstacle = null;
     }
+    return true;
+  }
+
+  /** Takes the primary's segment at the end of this WAL. Returns false if the primary has recycled it. */
+  fetchFork(primary: Database): boolean {
+    const next = primary.at(this.lsn + 1);
+    if (next === undefined || !primary.hasWalFrom(this.lsn)) return false;
+    if (this.obstacle === 'lasting' || this.obstacle === 'looping') return true;
+    this.learn(primary.target, primary.history);
+    this.#shadow = null;
+    this.obstacle = null;
+    this.#wal.push(next);
     return true;
   }
 

@@ -1,10 +1,10 @@
-import { type Random, seededRandom } from '../../../base/random.js';
+import { pickOf, type Random, seededRandom } from '../../../base/random.js';
 import { Scheduler } from '../scheduler.js';
 import { FailoverChecker } from './checker.js';
 import type { Environment } from './environment.js';
 import { Machine } from './machine.js';
 import { ModelGroup } from './model-group.js';
-import { Database, type WalRecord } from './wal.js';
+import { Database, OBSTACLES, type WalRecord } from './wal.js';
 
 /** Few histories have a rewind, and fewer complete one. Its steps crash once in this many times, so that a search covers them. */
 const RARE_STEP_ODDS: Readonly<Record<string, number>> = { 'rewind 0': 10, 'rewind 1': 5, 'rewind 2': 2 };
@@ -31,8 +31,12 @@ export class FailoverWorld implements Environment<Machine> {
   readonly trace: (line: string) => void;
   /** False once the faults have ended. */
   hasFaults = true;
+  /** True once a standby has received WAL that it could not replay. */
+  hasStranded = false;
   /** The number of databases that initdb has created. */
   created = 0;
+  /** Draws the obstacles to replay; null in a history without any. */
+  readonly #obstacles: Random | null;
   readonly #slowness: number;
   readonly #stepsPerCrash: number;
   /** A commit that became visible without waiting for the standbys; null if there is none. */
@@ -41,6 +45,7 @@ export class FailoverWorld implements Environment<Machine> {
   constructor(seed: number, onTrace?: (line: string) => void) {
     const random = seededRandom(seed);
     this.random = random;
+    this.#obstacles = seed % 4 === 1 ? seededRandom(seed + 1) : null;
     this.trace = (line) => onTrace?.(`${this.now} ${line}`);
     this.isDirect = random.below(2) === 0;
     this.cutReply = random.below(2) === 0 ? 'refused' : 'silent';
@@ -101,10 +106,19 @@ export class FailoverWorld implements Environment<Machine> {
 
   crashFor(machine: Machine, ms: number, how: string): void {
     this.trace(`member ${machine.number} ${how}`);
+    if (machine.process?.server.isWritable === true) this.#tearWal();
     machine.crash();
     this.after(ms, () => {
       if (this.hasFaults) machine.start();
     });
+  }
+
+  /** A primary that fails while it writes may leave a part of a record at any member. */
+  #tearWal(): void {
+    const random = this.#obstacles;
+    if (random === null) return;
+    for (const { data } of this.machines)
+      if (data?.position != null && random.below(4) > 0) data.obstacle = pickOf(OBSTACLES, random);
   }
 
   initdb(timeline = 1): Database {

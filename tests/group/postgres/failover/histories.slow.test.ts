@@ -6,18 +6,19 @@ const COUNT = searchLength('BARISTA_FAILOVERS', 100, 3_000);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
 /** The steps of the model's operations, before each of which a machine may crash. */
-const STEPS = Object.entries({ copy: 4, rewind: 3, promote: 3, initdb: 3, start: 2, stop: 3 }).flatMap(
+const STEPS = Object.entries({ copy: 4, fetch: 3, rewind: 3, promote: 3, initdb: 3, start: 2, stop: 3 }).flatMap(
   ([name, count]) => Array.from({ length: count }, (_, at) => `${name} ${at}`),
 );
 
 test('no acknowledged commit is lost, one primary serves, and a quorum recovers', { timeout: 3_600_000 }, () => {
-  let [epochs, acknowledgements, takeovers] = [0, 0, 0];
+  let [epochs, acknowledgements, takeovers, stranded] = [0, 0, 0, 0];
   const crashed = new Set();
   for (let seed = FIRST_SEED; seed < FIRST_SEED + COUNT; seed++) {
     const history = playFailovers(seed);
     expect(history.violation, `barista sim --postgres --seed ${seed}`).toBeNull();
     epochs += history.epochs;
     takeovers += Number(history.hasTakeover);
+    stranded += Number(history.hasStranded);
     acknowledgements += history.acknowledgements;
     for (const step of history.crashSteps) crashed.add(step);
   }
@@ -25,6 +26,7 @@ test('no acknowledged commit is lost, one primary serves, and a quorum recovers'
   expect(epochs).toBeGreaterThan(3 * COUNT);
   expect(acknowledgements).toBeGreaterThan(20 * COUNT);
   expect(takeovers).toBeGreaterThan(COUNT / 10);
+  expect(stranded).toBeGreaterThan(COUNT / 50);
   if (COUNT >= 1_000) expect([...crashed]).toEqual(expect.arrayContaining(STEPS));
 });
 
@@ -34,6 +36,10 @@ test('a member does not rewind the only other copy of a commit', () => {
 
 test('a member that crashes while it announces a new database does not create a second one', () => {
   expect(playFailovers(8998).violation).toBeNull();
+});
+
+test('a new primary waits for the lease of the former one', () => {
+  expect(playFailovers(264).violation).toBeNull();
 });
 
 test('more WAL of an older timeline does not win an election', () => {

@@ -70,6 +70,8 @@ test('a primary that hangs with a lock on the roles is replaced', async () => {
   await expect.poll(() => processesOf(members, primary, / barista .*waiting/), SOON).not.toEqual([]);
   signal(processesOf(members, primary), 'SIGSTOP');
   await expectFailover();
+  // The member kills the suspended processes, which would otherwise outlive the test.
+  await members.untilAllServe();
 });
 
 test.for(['database postgres', 'role barista'])('the settings of the %s do not affect Barista', async (owner) => {

@@ -90,7 +90,7 @@ export async function unlessLocked(work: Promise<void>): Promise<void> {
   }
 }
 
-function isLocked(thrown: unknown): boolean {
+export function isLocked(thrown: unknown): boolean {
   return thrown instanceof QueryError && thrown.state === LOCKED;
 }
 

@@ -23,7 +23,7 @@ import { type DirectOptions, DirectPort, scramVerifier, streamingPassword } from
 import { Archiver } from './archiver.js';
 import { adoptDatabase, createDatabase, obstacleToAdoption } from './bootstrap.js';
 import { Configuration, type Pinned } from './configuration.js';
-import { ACTIVITY, ControlConnection, OWN_ROLE, QueryError, unlessLocked } from './control-connection.js';
+import { ACTIVITY, ControlConnection, isLocked, OWN_ROLE, QueryError, unlessLocked } from './control-connection.js';
 import { Custody } from './custody.js';
 import { DataDirectory } from './data-directory.js';
 import { fetchForkSegment } from './fork-segment.js';
@@ -475,7 +475,13 @@ export class LocalServer implements Server {
         if (isUrgent) await this.#unblockReplay(instance);
         return null;
       }
-      const row = await instance.rowIfOpen('select pg_last_wal_replay_lsn()::text, pg_last_wal_receive_lsn()::text');
+      const row = await instance
+        .rowIfOpen('select pg_last_wal_replay_lsn()::text, pg_last_wal_receive_lsn()::text')
+        .catch((thrown: unknown) => {
+          // Only more WAL could release a replayed lock, and a standby gets none without a position.
+          if (isLocked(thrown)) this.#replay.strand();
+          throw thrown;
+        });
       const target = this.#timelines.newest;
       if (row === null) {
         this.#closedSince ??= performance.now();

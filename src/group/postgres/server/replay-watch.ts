@@ -25,12 +25,12 @@ export interface ReplaySample {
  */
 export class ReplayWatch {
   #crashes = 0;
-  #isLooping = false;
+  #isStuck = false;
   /** The first sample at the current position. */
   #first: ReplaySample | null = null;
 
   get isStranded(): boolean {
-    return this.#crashes >= CRASHES_MAX || this.#isLooping;
+    return this.#crashes >= CRASHES_MAX || this.#isStuck;
   }
 
   /** Takes the end of the log of a standby that has exited unexpectedly. */
@@ -43,16 +43,20 @@ export class ReplayWatch {
     if (first === null || sample.replayed > first.replayed) {
       // Without a stream, the server may only be repeating the replay that has crashed.
       if (sample.isStreaming) this.#crashes = 0;
-      this.#isLooping = false;
+      this.#isStuck = false;
       this.#first = sample;
-    } else if (sample.isRetrying && sample.invalidReads >= first.invalidReads + INVALID_READS_MAX)
-      this.#isLooping = true;
+    } else if (sample.isRetrying && sample.invalidReads >= first.invalidReads + INVALID_READS_MAX) this.#isStuck = true;
+  }
+
+  /** Notes that the replay cannot continue, for a reason that no sample shows. */
+  strand(): void {
+    this.#isStuck = true;
   }
 
   /** Call it when the data was replaced, and while a full disk explains the failures. */
   reset(): void {
     this.#crashes = 0;
-    this.#isLooping = false;
+    this.#isStuck = false;
     this.#first = null;
   }
 }

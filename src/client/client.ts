@@ -4,16 +4,17 @@ import { compareIds, type ReplicaId } from '../base/ids.js';
 import { RETRY_WINDOW_MS_DEFAULT } from '../base/limits.js';
 import { type Done, fail, promised, succeed } from '../base/outcome.js';
 import { type CallTime, Failover, type FailoverStep, UNTIMED } from '../base/retry/failover.js';
-import { partsOf, type Submission } from '../kv/core/messages/calls.js';
+import type { Submission } from '../kv/core/messages/calls.js';
 import type { BatchPart, ReadReply, WriteReply } from '../kv/core/messages/messages.js';
 import type { ReadManyReply } from '../kv/core/messages/read.js';
 import { type AcceptStamp, hasSameStamp } from '../kv/core/model/write.js';
 import type { ClientConnection } from '../kv/core/ports/connections.js';
 import type { Session } from '../kv/core/sessions/session.js';
-import { checkOperation, type KvOperation, kvMachine } from '../kv/machine/kv.js';
+import { checkOperation, type KvOperation } from '../kv/machine/kv.js';
 import { checkParts } from '../kv/machine/kv-batch.js';
 import { describeMismatch, mayMismatch } from '../kv/machine/type-mismatch.js';
 import { startStopwatch } from './session/arguments.js';
+import { trackGet, trackGetMany, trackWrite } from './session/bookkeeping.js';
 import type { RetryAt } from './session/calls.js';
 import { FirstReplica, type Identifiable } from './session/first-replica.js';
 
@@ -143,16 +144,7 @@ export class Client {
   }
 
   #submit(request: Submission<KvOperation>, done: Done<WriteReply>): void {
-    this.#send(request, (outcome) => {
-      if (outcome.ok && outcome.value.kind === 'accepted') {
-        const { stamp } = outcome.value;
-        this.session.stamped(request, stamp);
-        for (const { key, operation } of partsOf(request)) {
-          this.session.wrote(key, stamp, kvMachine.isBlind(operation));
-        }
-      }
-      done(outcome);
-    });
+    this.#send(request, recording(trackWrite(this.session, request), done));
   }
 
   #send(request: Submission<KvOperation>, done: Done<WriteReply>): void {
@@ -177,15 +169,10 @@ export class Client {
   read(key: string, done: Done<ReadReply<Uint8Array>>): void {
     const wrong = checkKey(key);
     if (wrong !== null) return done(fail(wrong));
-    const request = this.session.read(key);
+    const { request, record } = trackGet(this.session, key);
     this.#tryEach<ReadReply<Uint8Array>>(
       (connection, answer) => connection.read(request, this.#timeoutMs, answer),
-      (outcome) => {
-        if (outcome.ok && outcome.value.kind === 'found') {
-          this.session.found(key, outcome.value.stamp, undefined, outcome.value.basis);
-        } else if (outcome.ok && outcome.value.kind === 'absent') this.session.absent(key, outcome.value);
-        done(outcome);
-      },
+      recording(record, done),
     );
   }
 
@@ -193,18 +180,10 @@ export class Client {
   readMany(keys: readonly string[], done: Done<ReadManyReply<Uint8Array>>): void {
     const wrong = keys.map(checkKey).find((error) => error !== null);
     if (wrong !== undefined) return done(fail(wrong));
-    const request = { keys, needs: this.session.readMany(keys), ...this.session.reading };
+    const { request, record } = trackGetMany(this.session, keys);
     this.#tryEach<ReadManyReply<Uint8Array>>(
       (connection, answer) => connection.readMany(request, this.#timeoutMs, answer),
-      (outcome) => {
-        if (outcome.ok && outcome.value.kind === 'values') {
-          this.session.omitted(outcome.value, (key) => keys.includes(key));
-          for (const [i, found] of outcome.value.values.entries()) {
-            if (found !== null) this.session.found(keys[i] as string, found.stamp, undefined, found.basis);
-          }
-        }
-        done(outcome);
-      },
+      recording(record, done),
     );
   }
 
@@ -231,6 +210,13 @@ export class Client {
     };
     perform(failover.round([...this.#endpoints], time()));
   }
+}
+
+function recording<Reply>(record: (reply: Reply) => void, done: Done<Reply>): Done<Reply> {
+  return (outcome) => {
+    if (outcome.ok) record(outcome.value);
+    done(outcome);
+  };
 }
 
 function meetsSession({ kind }: { readonly kind: string }): boolean {

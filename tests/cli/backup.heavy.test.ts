@@ -67,7 +67,8 @@ test('the backup of a replica that is catching up warns, and displaces no comple
   const words = ['backup', folder, '--keep', '1', '--at', hub.at];
   expect(await runHere(words)).toMatchObject({ status: 0, error: '' });
   const behind = vi.spyOn(ReplicaStatus.prototype, 'awaitedSource', 'get').mockReturnValue('lost#1');
-  onTestFinished(() => behind.mockRestore());
+  const isBehind = vi.spyOn(ReplicaStatus.prototype, 'isBehind', 'get').mockReturnValue(true);
+  for (const spy of [behind, isBehind]) onTestFinished(() => spy.mockRestore());
   const { out, error } = await runHere(words);
   expect(error).toMatch(/warning: .* the replica was catching up/);
   expect(printed(out).file).toMatch(/\.partial\.backup$/);

@@ -9,7 +9,8 @@ import { run } from './running.js';
 /* What a replica shows, it passes on, or `status`, `backup` and `verify` say that it does not. */
 
 const KEYS = ['a', 'b', 'c', 'd'];
-const INTERRUPTED = /^a sync was interrupted, so this replica shows writes of till that it does not pass on/;
+const INTERRUPTED =
+  /^a sync was interrupted, so this replica (hides \d+|shows) writes of till that it does not pass on/;
 
 async function open(id, options = {}) {
   const replica = await openReplica({ id, listen: 0, antiEntropyMs: 50, retryWindowMs: 1, ...options });
@@ -37,7 +38,8 @@ async function shop(sell = async ({ session }) => Promise.all(KEYS.map((key) => 
   await sell(till);
   const resume = interruptTill();
   await run(['link', `till=${till.at}`, '--at', office.at]);
-  await expect.poll(async () => (await office.session.get('a')).kind).toBe('found');
+  await expect.poll(() => noticesOf(office)).toContainEqual(expect.stringContaining('hides 2 writes'));
+  expect(await office.session.get('a')).toEqual({ kind: 'absent' });
   return { till, office, depot, resume };
 }
 
@@ -50,10 +52,10 @@ async function expectReported({ office, depot, resume }) {
   expect(await depot.session.get('a')).toEqual({ kind: 'absent' });
   expect(await backUp(office)).toMatchObject({
     status: 3,
-    out: expect.stringContaining('stale the store, because the replica shows writes of till from an unfinished sync'),
+    out: expect.stringContaining('stale the store, because the replica has writes of till from an unfinished sync'),
   });
   const { status, out, error } = await verify(depot);
-  expect([status, error]).toEqual([2, expect.stringContaining('may show different values')]);
+  expect([status, error]).toEqual([2, expect.stringContaining('may hold different writes')]);
   expect(out).toMatch(/^unclaimed office#\d+ till#\d+$/m);
   expect(out).not.toContain('equal');
 
@@ -67,7 +69,7 @@ async function expectReported({ office, depot, resume }) {
 
 test('the writes of an interrupted transfer are reported until it is complete', async () => {
   const stores = await shop();
-  const { stamp } = await stores.office.session.get('b');
+  const { stamp } = await stores.till.session.get('b');
   const { unclaimed } = JSON.parse((await run(['status', '--json', '--at', stores.office.at])).out);
   expect(unclaimed).toEqual([{ id: 'till', incarnation: expect.any(Number), time: stamp.acceptTime }]);
   await expectReported(stores);
@@ -97,12 +99,12 @@ test('the keys of an interrupted snapshot are reported, also once its sender is 
   await sellAndCompact(till);
   interruptTill();
   await run(['link', `till=${till.at}`, '--at', office.at]);
-  await expect.poll(async () => (await office.session.get('a')).kind).toBe('found');
+  await expect.poll(() => noticesOf(office)).toContainEqual(expect.stringContaining('(2) are hidden'));
   await till.replica.close();
   expect(await backUp(office)).toMatchObject({ status: 3 });
 
   for (const command of ['retire', 'unlink']) await run([command, 'till', '--at', office.at]);
-  expect(await noticesOf(office)).toContainEqual(expect.stringMatching(INTERRUPTED));
+  await expect.poll(() => noticesOf(office), { timeout: 20_000 }).toContainEqual(expect.stringMatching(INTERRUPTED));
   expect(await backUp(office)).toMatchObject({ status: 3 });
 
   await office.session.put('own', 'write');

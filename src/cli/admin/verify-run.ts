@@ -42,7 +42,7 @@ export async function verify(
     }
     if (report.unclaimed !== undefined) {
       const message =
-        'the replicas may show different values: one has writes of an unfinished sync, and does not pass them on';
+        'the replicas may hold different writes: one has writes of an unfinished sync, and does not pass them on';
       const advice =
         'Run `barista status` at each replica that is listed as "unclaimed", and this command again later.';
       process.stderr.write(describeFailure('barista: ', new BaristaError('ERR_BEHIND', message, { advice })));

@@ -6,6 +6,7 @@ import {
   type Conflict as CoreConflict,
   cursorBehindLoser,
 } from '../../kv/core/messages/conflict.js';
+import type { Gap } from '../../kv/core/messages/gap.js';
 import { hasSameStamp } from '../../kv/core/model/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { allOf } from './async-loop.js';
@@ -24,7 +25,7 @@ export type AskConflicts = (from: ConflictsFrom, conflictsMax?: number) => Promi
 export interface ConflictSteps<V> {
   readonly ask: AskConflicts;
   /** Converts a conflict for the program, and records it as read. Null if its value is invalid and skipped. */
-  read(conflict: CoreConflict<KvOperation>): Loss<V> | null;
+  read(conflict: CoreConflict<KvOperation>, gaps: readonly Gap[] | undefined): Loss<V> | null;
 }
 
 /** Iterates over conflicts, and requests the next page once the program has consumed the current one. */
@@ -52,11 +53,11 @@ export class SessionConflicts<V> implements Conflicts<V> {
       throw new BaristaError('ERR_OPTION', 'conflicts can be iterated only once: list them again from their cursor');
     }
     this.#isIterated = true;
-    for await (const { conflicts, cursor } of pagesOf(this.#steps.ask, this.#from)) {
+    for await (const { conflicts, cursor, gaps } of pagesOf(this.#steps.ask, this.#from)) {
       // The first page has conflicts only if the list began at a cursor.
       const before = this.#position ?? cursor;
       for (const [at, conflict] of conflicts.entries()) {
-        const given = this.#steps.read(conflict);
+        const given = this.#steps.read(conflict, gaps);
         const [{ stamp }, next] = [conflict.lost, conflicts[at + 1]?.lost.stamp];
         const isInBatch = next !== undefined && hasSameStamp(next, stamp);
         this.#position = cursorBehindLoser(before, cursor, stamp, isInBatch ? conflict.key : undefined);

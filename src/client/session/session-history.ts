@@ -54,17 +54,11 @@ export function historyOf<V>(
   };
 }
 
-/**
- * Returns a page's last write and a vector of all its writes, for the session to record as read. Null for an empty
- * page.
- */
-export function writesReadIn({ base, writes }: Page): { readonly last: Stamp; readonly all: VersionVector } | null {
-  const stamps = [...(base === null ? [] : [base.stamp]), ...writes.map(({ stamp }) => stamp)];
-  const last = stamps.at(-1);
-  if (last === undefined) return null;
+/** Returns the last write of each origin in a page, for the session to record as read. */
+export function writesReadIn({ base, writes }: Page): readonly Stamp[] {
   const all = new VersionVector();
-  for (const { origin, acceptTime } of stamps) all.raise(origin, acceptTime);
-  return { last, all };
+  for (const { stamp } of base === null ? writes : [base, ...writes]) all.raise(stamp.origin, stamp.acceptTime);
+  return Array.from(all.entries(), ([origin, acceptTime]) => ({ origin, acceptTime }));
 }
 
 function writeOf<V>(codec: ValueCodec<V>, key: string, write: CoreWrite<KvOperation>): PastWrite<V> {

@@ -15,6 +15,8 @@ import type { ReadContext } from './context.js';
 import { DigestHandler } from './digest-handler.js';
 import type { Link } from './link/link.js';
 import type { Waiting } from './observation.js';
+import { PostponedCalls } from './postponed-calls.js';
+import { UnflushedClaims } from './unflushed-claims.js';
 import { AwaitedStates, Waits } from './waits.js';
 import { type Core, WatchHandler } from './watch-handler.js';
 
@@ -40,6 +42,8 @@ export class Answers {
   readonly feeds: Feeds;
   /** The writes whose state callers wait for. */
   readonly awaited = new AwaitedStates();
+  readonly unflushed: UnflushedClaims;
+  readonly postponed: PostponedCalls;
   readonly #parts: AnswersParts;
   readonly #waits: Waits;
   /** The missing merge procedures that were logged. */
@@ -52,7 +56,9 @@ export class Answers {
     this.#core = core;
     this.#parts = parts;
     this.#waits = new Waits(parts, parts.askNeighbours);
-    this.watches = new WatchHandler(core, parts);
+    this.unflushed = new UnflushedClaims(parts.gate);
+    this.postponed = new PostponedCalls(parts.settings.heldAnswersMax);
+    this.watches = new WatchHandler(core, parts, this.unflushed);
     const settle = (done: Done<void>): void => parts.gate.answer(done, succeed(undefined), 'own writes');
     this.feeds = new Feeds(core, { ...parts, settle });
     this.digests = new DigestHandler({ ...parts, core: () => this.#core });
@@ -104,9 +110,13 @@ export class Answers {
 
   readonly read: Calls['read'] = (request, done) => {
     if (this.#refuses(done)) return;
-    // Writes of other replicas are durable there, so the answer waits for own writes only.
     const reply = this.#core.read(request, this.#parts.clock.now());
-    this.#parts.gate.answer(done, outcomeOf(reply), 'own writes', reply.kind === 'found' ? reply.value.length : 0);
+    this.#parts.gate.answer(
+      done,
+      outcomeOf(reply),
+      this.unflushed.restOf(reply),
+      reply.kind === 'found' ? reply.value.length : 0,
+    );
   };
 
   readonly readMany: Calls['readMany'] = (request, done) => {
@@ -117,13 +127,18 @@ export class Answers {
       const message = `the values of ${request.keys.length} keys take ${bytes} bytes, the limit is ${VALUES_BYTES_MAX}`;
       return done(fail(new BaristaError('ERR_FRAME_TOO_LARGE', message, { advice: 'Read fewer keys at a time.' })));
     }
-    this.#parts.gate.answer(done, outcomeOf(reply), 'own writes', bytes);
+    this.#parts.gate.answer(done, outcomeOf(reply), this.unflushed.rest, bytes);
   };
 
   readonly scan: Calls['scan'] = (request, done) => {
     if (this.#refuses(done)) return;
     const reply = this.#core.reader.scan(request, this.#parts.clock.now());
-    this.#parts.gate.answer(done, outcomeOf(reply), 'own writes', reply.kind === 'page' ? bytesOf(reply.entries) : 0);
+    this.#parts.gate.answer(
+      done,
+      outcomeOf(reply),
+      this.unflushed.rest,
+      reply.kind === 'page' ? bytesOf(reply.entries) : 0,
+    );
   };
 
   readonly holds: Calls['holds'] = ({ needs, budgetMs }, done) => {
@@ -175,7 +190,7 @@ export class Answers {
     if (this.#refuses(done)) return;
     const reply = this.#core.reader.conflicts(request);
     const bytes = reply.kind === 'conflicts' ? sizeOf(reply.conflicts) : 0;
-    this.#parts.gate.answer(done, outcomeOf(reply), 'own writes', bytes);
+    this.#parts.gate.answer(done, outcomeOf(reply), this.unflushed.rest, bytes);
   };
 
   readonly status: Calls['status'] = (done) => {

@@ -42,7 +42,7 @@ export class DigestHandler {
       if (this.#isClosed) return done(fail(new BaristaError('ERR_CLOSED', 'the replica is shutting down')));
       const gone = outage();
       if (gone !== null) return done(fail(gone));
-      if (core().status.isBehind) {
+      if (core().status.isCatchingUp) {
         const message = `${core().origin} is catching up, and cannot be compared until it is done`;
         return done(fail(new BaristaError('ERR_BEHIND', message)));
       }

@@ -63,8 +63,9 @@ export class Driver implements Calls {
 
   /** Closes all links and cancels every timer. */
   close(): void {
-    const { outage, eager, compactor, bundles, answers, neighbours } = this.#parts;
+    const { outage, eager, compactor, bundles, answers, neighbours, requester } = this.#parts;
     outage.close();
+    requester.close();
     eager.close();
     compactor.close();
     bundles.close();
@@ -73,11 +74,15 @@ export class Driver implements Calls {
   }
 
   write(request: Submission<KvOperation>, done: Done<WriteReply>): void {
+    this.#parts.answers.postponed.run(this.#write, request, done);
+  }
+
+  readonly #write = (request: Submission<KvOperation>, done: Done<WriteReply>): void => {
     const reply = this.#stamp(request);
     if (reply instanceof BaristaError) return done(fail(reply));
     this.#parts.gate.answer(done, outcomeOf(reply));
     if (reply.kind === 'accepted') this.#parts.answers.changed();
-  }
+  };
 
   /** Like `write`, for a caller that waits for the flush itself. Returns the error, or null. */
   accept(request: Submission<KvOperation>): BaristaError | null {
@@ -126,6 +131,7 @@ export class Driver implements Calls {
     neighbours.noteMembers();
     gate.changed('claims');
     gate.answer(done, succeed(undefined));
+    this.#parts.answers.changed();
   }
 
   /** Permanently refuses all writes, also those of peers. Reads continue. */
@@ -152,9 +158,12 @@ export class Driver implements Calls {
     done(succeed(undefined));
   }
 
-  readonly read: Calls['read'] = (request, done) => this.#parts.answers.read(request, done);
-  readonly readMany: Calls['readMany'] = (request, done) => this.#parts.answers.readMany(request, done);
-  readonly scan: Calls['scan'] = (request, done) => this.#parts.answers.scan(request, done);
+  readonly read: Calls['read'] = (request, done) =>
+    this.#parts.answers.postponed.run(this.#parts.answers.read, request, done);
+  readonly readMany: Calls['readMany'] = (request, done) =>
+    this.#parts.answers.postponed.run(this.#parts.answers.readMany, request, done);
+  readonly scan: Calls['scan'] = (request, done) =>
+    this.#parts.answers.postponed.run(this.#parts.answers.scan, request, done);
   readonly holds: Calls['holds'] = (request, done) =>
     this.#parts.outage.despite(
       // The first attempt has done the waiting.
@@ -162,9 +171,12 @@ export class Driver implements Calls {
       done,
     );
   readonly writeState: Calls['writeState'] = (request, done) => this.#parts.answers.writeState(request, done);
-  readonly watch: Calls['watch'] = (request, done) => this.#parts.answers.watches.watch(request, done);
-  readonly history: Calls['history'] = (request, done) => this.#parts.answers.history(request, done);
-  readonly conflicts: Calls['conflicts'] = (request, done) => this.#parts.answers.conflicts(request, done);
+  readonly watch: Calls['watch'] = (request, done) =>
+    this.#parts.answers.postponed.run(this.#parts.answers.watches.watch, request, done);
+  readonly history: Calls['history'] = (request, done) =>
+    this.#parts.answers.postponed.run(this.#parts.answers.history, request, done);
+  readonly conflicts: Calls['conflicts'] = (request, done) =>
+    this.#parts.answers.postponed.run(this.#parts.answers.conflicts, request, done);
   readonly status: Calls['status'] = (done) =>
     this.#parts.outage.despite((told) => this.#parts.answers.status(told), done);
   readonly arriving = (): void => this.bundles.arriving();

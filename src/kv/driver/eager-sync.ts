@@ -1,8 +1,8 @@
-import type { Origin, ReplicaId } from '../../base/ids.js';
+import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { type Done, succeed } from '../../base/outcome.js';
 import type { Cancel } from '../../base/time.js';
-import type { UpdateNotice } from '../core/messages/messages.js';
-import type { VersionVector } from '../core/model/version-vector.js';
+import type { PullBatch, UpdateNotice } from '../core/messages/messages.js';
+import { VersionVector } from '../core/model/version-vector.js';
 import type { KvOperation } from '../machine/kv.js';
 import { pullAnnounced } from './announced.js';
 import type { Compactor } from './compactor.js';
@@ -80,6 +80,22 @@ export class EagerSync {
     this.#duplicates.heard(news, this.#missing(news.fresh));
     this.noteVector(link, news.from, news.fresh);
     if (news.surveys !== undefined && isEager(settings)) surveys.take(link.peer, news.surveys, news.told);
+  }
+
+  /** Takes the surveys and answers that a neighbour has sent with a batch, because it cannot reach this replica. */
+  takeSurveys(peer: ReplicaId, { from, surveys: asked, surveyAnswers: answers }: PullBatch<KvOperation>): void {
+    const { current, settings, links } = this.#parts;
+    if (asked === undefined || answers === undefined || !isEager(settings)) return;
+    if (!links.has(peer) || replicaIdOf(from) !== peer) return;
+    const { terms, id: to, restrictions } = current.replica;
+    const { surveys } = restrictions.trustedNews({
+      terms,
+      from,
+      to,
+      fresh: new VersionVector(),
+      surveys: { asked, answers },
+    });
+    if (surveys !== undefined) this.#parts.surveys.take(peer, surveys);
   }
 
   /** Records that a neighbour holds at least `vector`, and pulls the missing writes. */

@@ -124,7 +124,7 @@ export function observe<Op>({ core, storage, links, refusal, waiting, now }: Obs
     storageFails: refusal !== null,
     oldestMember: members.reduce(older, core.origin),
     isAlone: members.every((member) => member === core.origin),
-    isBehind: core.status.isBehind,
+    isBehind: core.status.isCatchingUp,
     logWrites: storage.size,
     ...core.status.counts,
     ...core.status.comparisons,

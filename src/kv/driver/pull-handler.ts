@@ -47,7 +47,7 @@ export class PullHandler {
         return this.serve(next.request, done, (batch) => link.served.numbered(batch, next.request, next.number));
       return done(fail(new BaristaError('ERR_BEHIND', 'there is no batch to pipeline after the last reply')));
     }
-    this.serve(request, done, (batch) => link.served.numbered(batch, request, null));
+    this.serve(request, done, (batch) => link.withSurveys(link.served.numbered(batch, request, null)));
     link.holds(request.from, request.seen);
     answers.changed();
     // A pull request says what the peer holds, as an update notice does.
@@ -91,6 +91,7 @@ export class PullHandler {
         return batch;
       };
       outage.despite((served) => this.serve(paced, served, note), reply);
+      if (request.reportHops !== undefined) this.#parts.eager.forwardReportRequest(request.reportHops - 1);
     };
     reversePull(connection, offer, { pull: answer }, settings.importPartTimeoutMs, (outcome) => {
       if (outcome.ok && from !== null) links.get(replicaIdOf(from))?.holds(from, offer.seen);

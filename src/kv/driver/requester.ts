@@ -20,9 +20,9 @@ import type { Upkeep } from './upkeep.js';
 type Batch = PullBatch<KvOperation>;
 
 interface RequesterParts extends StepContext {
-  readonly answers: Pick<Answers, 'changed'>;
+  readonly answers: Pick<Answers, 'changed' | 'unflushed' | 'postponed'>;
   readonly compactor: Pick<Compactor, 'ask' | 'take' | 'takeComparison'>;
-  readonly eager: Pick<EagerSync, 'notify' | 'noteRelayed' | 'lost'>;
+  readonly eager: Pick<EagerSync, 'notify' | 'noteRelayed' | 'lost' | 'takeSurveys'>;
   readonly incarnations: Pick<Incarnations, 'leaveIfCopied'>;
   readonly neighbours: Pick<Neighbours, 'noteMembers'>;
   readonly surveys: Pick<SurveyHandler, 'changed'>;
@@ -38,6 +38,7 @@ interface RequesterParts extends StepContext {
 export class Requester {
   readonly #parts: RequesterParts;
   readonly #pipelines = new Map<ReplicaId, BatchPipeline>();
+  #isClosed = false;
 
   constructor(parts: RequesterParts) {
     this.#parts = parts;
@@ -68,8 +69,43 @@ export class Requester {
   }
 
   integrate(peer: ReplicaId, request: PullRequest, batch: Batch, done: Done<PullStep>, askedAt: number | null): void {
-    const { current, outage, links, answers, upkeep, settings, log } = this.#parts;
+    const { current, answers, eager, timers } = this.#parts;
     if (batch.hasInspections === true) this.#parts.onInspected?.(peer);
+
+    // A large held transfer takes several steps, which must not wait for the link.
+    let isPostponing = false;
+    const postpone = (): void => {
+      if (!isPostponing) answers.postponed.begin();
+      isPostponing = true;
+    };
+    const stepped: Done<PullStep> = (outcome) => {
+      const continues = (): boolean =>
+        outcome.ok && outcome.value.kind === 'integrated' && !this.#isClosed && current.replica.status.isApplying(peer);
+      if (isPostponing && continues())
+        return timers.soon(() =>
+          continues() ? this.#apply(peer, request, batch, null, postpone, stepped) : stepped(outcome),
+        );
+      if (isPostponing) answers.postponed.end();
+      if (outcome.ok && outcome.value.kind === 'integrated') eager.takeSurveys(peer, batch);
+      done(outcome);
+    };
+    this.#apply(peer, request, batch, askedAt, postpone, stepped);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** One step of `integrate`. `unfinished` is called if a held transfer needs another. */
+  #apply(
+    peer: ReplicaId,
+    request: PullRequest,
+    batch: Batch,
+    askedAt: number | null,
+    unfinished: () => void,
+    done: Done<PullStep>,
+  ): void {
+    const { current, outage, links, answers, upkeep, settings, log } = this.#parts;
     if (outage.ofWrites !== null) return done(fail(outage.ofWrites));
     if (!current.hasRequest(request)) {
       return done(
@@ -77,7 +113,10 @@ export class Requester {
       );
     }
     const wasBehind = current.replica.status.isBehind;
+    const claimed = current.replica.seen();
     const outcome = this.#step(peer, request, batch, askedAt);
+    if (current.replica.status.isApplying(peer)) unfinished();
+    if (outcome.kind === 'integrated' && outcome.fresh) answers.unflushed.claimed(claimed);
     this.#persist(peer, batch, outcome, done);
     const link = links.get(peer);
     // A bundle shows what its exporter held then, not what it holds now.
@@ -86,9 +125,10 @@ export class Requester {
     if (outcome.kind !== 'integrated') return;
     if (batch.writes.length > 0)
       log.debug?.({ peer, writes: batch.writes.length }, `received writes from replica ${peer}`);
-    if (outcome.more) return;
+    if (outcome.more && !outcome.fresh) return;
     upkeep.prune();
     if (!isEager(settings)) return;
+    if (outcome.more) return this.#parts.eager.notify();
     this.#noteSynced(link, request, batch);
     if (outcome.fresh || wasBehind) this.#parts.eager.notify();
     this.#pullAgainIfUnfinished(peer, link, request, batch);

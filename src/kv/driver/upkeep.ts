@@ -8,7 +8,7 @@ import type { StepContext } from './step-context.js';
 import type { Notices } from './warnings.js';
 
 interface UpkeepParts extends StepContext {
-  readonly answers: Pick<Answers, 'changed' | 'feeds'>;
+  readonly answers: Pick<Answers, 'changed' | 'feeds' | 'unflushed'>;
   readonly eager: Pick<EagerSync, 'notify'>;
   readonly notices: Pick<Notices, 'check'>;
   readonly storage: Pick<FlushedStorage<KvOperation>, 'purge'>;
@@ -35,12 +35,16 @@ export class Upkeep {
   compact(isAsked: boolean, done: (more: boolean) => void): void {
     const { current, outage, gate, answers, eager, notices, keepsExpired, clock, settings } = this.#parts;
     const claimed = current.replica.seen();
+    if (outage.ofWrites === null) current.replica.tidyHeld(clock.now());
     const more =
       outage.ofWrites === null &&
       answers.feeds.quietly(() => current.replica.compact(clock.now(), keepsExpired(), isAsked));
     gate.changed('claims');
     // Compaction may have claimed writes of replicas that are gone.
-    if (!claimed.dominates(current.replica.seen())) eager.notify();
+    if (!claimed.dominates(current.replica.seen())) {
+      eager.notify();
+      answers.unflushed.claimed(claimed);
+    }
     answers.changed();
     // Without anti-entropy, unreplicated writes are expected, and no reason for a warning. Nor are those that
     // were in flight between two steps.

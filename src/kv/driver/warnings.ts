@@ -2,8 +2,6 @@ import { formatAddress } from '../../base/address.js';
 import { adviceOf, type BaristaError, type ErrorCode } from '../../base/errors.js';
 import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { isUnreachable } from '../../base/retry/failures.js';
-import { isWithheld } from '../core/log/gaps.js';
-import { CATCHING_UP } from '../core/messages/admin.js';
 import type { Replica } from '../core/replica/replica.js';
 import { clockNotices, spanOf } from '../core/time/clock-notices.js';
 import type { KvOperation } from '../machine/kv.js';
@@ -11,6 +9,7 @@ import type { DriverContext } from './context.js';
 import type { Link } from './link/link.js';
 import { awaitedLinks } from './observation.js';
 import { restrictionNotices } from './restriction-notices.js';
+import { transferNotices } from './transfer-notices.js';
 
 /** The largest number of writes that a notice counts. If there are more it says so. */
 const COUNTED_MAX = 1_000;
@@ -78,9 +77,7 @@ export class Notices {
       for (const [topic, text] of restrictionNotices(core, link, this.#parts.clock.now())) add(topic, text);
     }
     for (const [peer, reason] of this.#rejections(core)) add(`rejected ${peer}`, `no sync with ${peer}: ${reason}`);
-    add('behind', behindNotice(core));
-    add('unclaimed', unclaimedNotice(core));
-    add('gaps', gapsNotice(core));
+    for (const [topic, text] of Object.entries(transferNotices(core))) add(topic, text);
     add('trails', trailsNotice(core));
     add('outdated', outdatedNotice(core));
     add('namesakes', namesakesNotice(core));
@@ -166,37 +163,6 @@ function driftNotice(core: Core, { peer, contact: { drift } }: Link<KvOperation>
       ? 'upgrade all replicas'
       : `and if you trust replica ${peer}, start replica ${core.id} once with --max-drift ${Math.ceil(drift.aheadMs / 3_600_000) + 1}h`;
   return `${state}, and the limit is ${spanOf(limitMs)}. Its writes are kept there. Set any clock that is wrong. To sync without waiting, ${remedy}`;
-}
-
-function behindNotice({ id, status: { awaitedSource } }: Core): string | null {
-  if (awaitedSource === null) return null;
-  const state = `${CATCHING_UP}, and serves only single-key reads`;
-  const source = replicaIdOf(awaitedSource);
-  // An earlier edition did not record the source of its snapshot.
-  if (source === id) return `${state}: it waits for the rest of a snapshot. Link it with a peer`;
-  return `${state}: it waits for the rest of a snapshot from replica ${source}. If that replica is lost, sync with another one, or run \`barista retire ${source}\` against this replica to end the wait without the keys of that snapshot`;
-}
-
-/** The notice for writes that an interrupted transfer has left. A replica that is catching up has its own. */
-function unclaimedNotice(core: Core): string | null {
-  const unclaimed = core.status.isBehind || core.status.isReceiving ? null : core.status.unclaimed;
-  if (unclaimed === null) return null;
-  const origins = unclaimed.sorted().map(([origin]) => origin);
-  const names = (some: readonly Origin[]): string => [...new Set(some.map(replicaIdOf))].slice(0, NAMED_MAX).join(', ');
-  const awaited = origins.filter((origin) => !core.membership.hasEnded(origin));
-  const remedy =
-    awaited.length > 0
-      ? `Restore the link to a replica that has all of them. If ${names(awaited)} is lost for good, run \`barista retire\` for it`
-      : 'They are passed on once every member has reported, or at the latest when a later write is compacted here';
-  return `a sync was interrupted, so this replica shows writes of ${names(origins)} that it does not pass on to peers, devices, the hub or backups. ${remedy}`;
-}
-
-/** Only a gap whose replica may return is worth a notice: nothing can be done about the others. */
-function gapsNotice({ status, membership }: Core): string | null {
-  const origins = status.gaps.filter((gap) => !isWithheld(gap)).map(({ origin }) => origin);
-  const awaited = new Set(origins.filter((origin) => membership.isMember(origin)));
-  if (awaited.size === 0) return null;
-  return `a sync of the writes of ${[...awaited].map(replicaIdOf).join(', ')} was never completed, so some values may be outdated. Bring that replica back, or retire it`;
 }
 
 function trailsNotice({ status, membership }: Core): string | null {

@@ -1,12 +1,14 @@
 import { BaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
-import { type Done, fail, outcomeOf, type Refused } from '../../base/outcome.js';
+import { type Done, fail, outcomeOf, type Refused, refused } from '../../base/outcome.js';
 import { PrefixIndex } from '../../base/prefix-index.js';
 import type { Cancel } from '../../base/time.js';
 import type { WatchCursor, WatchReply, WatchRequest } from '../core/messages/watch.js';
 import type { Replica } from '../core/replica/replica.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { ReadContext } from './context.js';
+import { type OpenWatch, OpenWatches } from './open-watches.js';
+import type { UnflushedClaims } from './unflushed-claims.js';
 import { CoalescedTask } from './waits.js';
 
 export type Core = Replica<KvOperation, Uint8Array>;
@@ -14,10 +16,16 @@ export type Core = Replica<KvOperation, Uint8Array>;
 type Reply = WatchReply<Uint8Array> | Refused;
 type Answer = Done<WatchReply<Uint8Array>>;
 
+const MISSED = refused(
+  'ERR_FOLDED',
+  'cannot continue the watch: a repair, or a part of the snapshot of a lost replica, has changed values without a write',
+);
+
 /** A watch that has received all there is, and waits for more. */
 interface HeldWatch {
   /** The request without its session needs, which are met. */
   readonly request: WatchRequest;
+  readonly watch: OpenWatch;
   /** The position of the watch when it asked. */
   readonly begun: WatchCursor;
   readonly done: Answer;
@@ -37,8 +45,11 @@ export class WatchHandler {
   /** The other watches, by prefix. */
   readonly #idle = new PrefixIndex<HeldWatch>();
   readonly #checkSoon: CoalescedTask;
+  readonly #open = new OpenWatches();
+  readonly #unflushed: UnflushedClaims;
 
-  constructor(core: Core, parts: ReadContext) {
+  constructor(core: Core, parts: ReadContext, unflushed: UnflushedClaims) {
+    this.#unflushed = unflushed;
     this.#parts = parts;
     this.#core = core;
     this.#checkSoon = new CoalescedTask(parts.timers, () => this.#check());
@@ -51,25 +62,33 @@ export class WatchHandler {
     core.reader.observe((key) => {
       if (!this.#idle.isEmpty) this.#changing(key);
     });
+    core.reader.observeSilent((keys) => {
+      this.#open.missed(
+        keys,
+        Array.from(this.#waiting, ({ watch }) => watch),
+      );
+      this.wakeAll();
+    });
     this.#idle.clear();
     for (const wait of this.#waiting) this.#wake(wait, wait.begun);
     this.changed();
   }
 
-  watch(request: WatchRequest, done: Answer): void {
+  readonly watch = (request: WatchRequest, done: Answer): void => {
     const { outage, gate, settings } = this.#parts;
     const earlier = request.name === null ? undefined : this.#named.get(request.name);
     if (earlier !== undefined) this.#end(earlier);
     const refusal = outage() ?? gate.overload();
     if (refusal !== null) return done(fail(refusal));
     const { from } = request;
-    const reply = this.#core.reader.watch(request, this.#parts.clock.now());
+    const watch = this.#open.of(request);
+    const reply = watch.hasMissed ? MISSED : this.#core.reader.watch(request, this.#parts.clock.now());
     if (request.budgetMs === 0 || from.kind !== 'cursor' || !isAtEnd(reply)) return this.#answer(done, reply);
     if (this.#waiting.size >= settings.watchesMax) {
       return done(fail(new BaristaError('ERR_OVERLOADED', `${settings.watchesMax} watches already wait`)));
     }
-    this.#wait({ ...request, needs: null }, this.#core.reader.watches.narrowed(from.cursor), done);
-  }
+    this.#wait({ ...request, needs: null }, watch, this.#core.reader.watches.narrowed(from.cursor), done);
+  };
 
   get size(): number {
     return this.#waiting.size;
@@ -92,11 +111,12 @@ export class WatchHandler {
     for (const wait of [...this.#waiting]) this.#end(wait);
   }
 
-  #wait(request: WatchRequest, begun: WatchCursor, done: Answer): void {
+  #wait(request: WatchRequest, watch: OpenWatch, begun: WatchCursor, done: Answer): void {
     const { timers, settings } = this.#parts;
     const { name, budgetMs } = request;
     const wait: HeldWatch = {
       request,
+      watch,
       begun,
       done,
       cancel: timers.after(Math.min(budgetMs, settings.waitMsMax), () => this.#end(wait)),
@@ -105,7 +125,7 @@ export class WatchHandler {
     this.#waiting.add(wait);
     if (name !== null) this.#named.set(name, wait);
     // Writes of a transfer in progress are reported once the replica claims them.
-    if (this.#core.reader.watches.hasUnclaimed) this.#wake(wait, begun);
+    if (this.#core.reader.watches.awaitsClaims) this.#wake(wait, begun);
     else this.#markIdle(wait);
   }
 
@@ -134,11 +154,11 @@ export class WatchHandler {
   #check(): void {
     if (this.#parts.outage() !== null) return;
     const replies = new SharedReplies(this.#core, this.#parts.clock.now());
-    const { hasUnclaimed } = this.#core.reader.watches;
+    const { awaitsClaims } = this.#core.reader.watches;
     for (const wait of [...this.#due]) {
       const { reply, isShared } = this.#reply(wait, replies);
       if (!isAtEnd(reply)) this.#release(wait, reply, isShared);
-      else if (hasUnclaimed) wait.from = reply.cursor;
+      else if (awaitsClaims) wait.from = reply.cursor;
       else this.#markIdle(wait);
     }
   }
@@ -149,7 +169,8 @@ export class WatchHandler {
     this.#release(wait, reply);
   }
 
-  #reply({ from, request }: HeldWatch, replies: SharedReplies): SharedReply {
+  #reply({ from, request, watch }: HeldWatch, replies: SharedReplies): SharedReply {
+    if (watch.hasMissed) return { reply: MISSED, isShared: false };
     if (from !== null && this.#parts.outage() === null) return replies.next(request, from);
     return { reply: this.#core.reader.watches.upToDate(), isShared: false };
   }
@@ -168,11 +189,10 @@ export class WatchHandler {
   #answer(done: Answer, reply: Reply, isShared = false): void {
     const outage = this.#parts.outage();
     if (outage !== null) return done(fail(outage));
-    // Writes of other replicas are durable there, so the answer waits for own writes only.
     this.#parts.gate.answer(
       done,
       outcomeOf<WatchReply<Uint8Array>>(reply),
-      'own writes',
+      this.#unflushed.rest,
       isShared ? 0 : bytesOfReply(reply),
     );
   }

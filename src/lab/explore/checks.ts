@@ -43,11 +43,11 @@ function checkClaims({ origin: self, seen, log, base }: Facts, ledger: Ledger): 
 }
 
 /**
- * Checks that each key shows the fold of all writes that the replica claims or holds, as if no write had ever been
+ * Checks that each key shows the fold of all writes that the replica claims, as if no write had ever been
  * pruned or compacted.
  */
 function checkStore(facts: Facts, ledger: Ledger, keys: readonly string[], yields: boolean): string | null {
-  const writes = ledger.filter((write) => isIntegrated(facts, write));
+  const writes = ledger.filter((write) => facts.seen.includes(write));
   for (const key of keys) {
     const expected = lastEffective(writes, key, yields);
     const wanted = expected === null || expected.isDelete ? 'nothing' : nameStamp(expected);
@@ -75,8 +75,8 @@ export function checkAnswer(
   if (!facts.seen.covers(last.origin, last.acceptTime)) return `${client}, and does not claim it`;
   const oldest = effectiveStamp(ledger, last);
   if (shown !== null) return order(shown, oldest) < 0 ? `${client} with ${nameStamp(shown)}` : null;
-  const integrated = ledger.filter((write) => isIntegrated(facts, write));
-  const winner = lastEffective(integrated, key, yields);
+  const claimed = ledger.filter((write) => facts.seen.includes(write));
+  const winner = lastEffective(claimed, key, yields);
   return winner === null || !winner.isDelete || order(winner, oldest) < 0 ? `${client} that it is absent` : null;
 }
 
@@ -100,10 +100,6 @@ export function checkConverged(replicas: readonly Facts[], ledger: Ledger, yield
     }
   }
   return null;
-}
-
-function isIntegrated({ seen, log }: Facts, write: Accepted): boolean {
-  return seen.covers(write.origin, write.acceptTime) || log.some((held) => order(held, write) === 0);
 }
 
 function isSame(

@@ -79,7 +79,13 @@ export class Shop {
           ...{ witness: { recorder, nameOf: null }, lies: new WeakMap(), keepsLinks: false, peers: () => [] },
           links: () => others(id).map((other) => this.#network.host(other)),
           ...{ group: null, makeDatabases: null, mayLoseGroup: () => true },
-          ...{ onDeath: () => undefined, onNoticed: () => undefined, onIncarnation: () => undefined },
+          ...{
+            onDeath: () => undefined,
+            onNoticed: () => undefined,
+            holdsAll: false,
+            onUnfinished: () => undefined,
+            onIncarnation: () => undefined,
+          },
         },
         this.#network.host(id),
       );

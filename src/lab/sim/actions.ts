@@ -133,6 +133,7 @@ const ACTIONS = {
   pace: { ...ONE_WAY, bytesPerSecond: whole('BYTES_PER_SECOND', 0), delayMs: whole('DELAY_MS', 0) },
   clog: { ...ONE_WAY, forMs: MS },
   mute: { replica: REPLICA, forMs: MS },
+  strand: { replica: REPLICA, nth: NTH, forMs: MS },
   weather: { weather: CONDITIONS },
   crash: { replica: REPLICA, how: choice('kill', 'power') },
   start: { replica: REPLICA },

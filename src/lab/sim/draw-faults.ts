@@ -90,6 +90,8 @@ class FaultDraw {
         return this.#separateClusters(at, replica);
       case 'long-absence':
         return this.#longAbsence(at, replica);
+      case 'cut-transfer':
+        return this.#cutTransfer(at, replica);
       case 'retired-return':
         return this.#retiredReturn(at, replica);
       case 'moved-host':
@@ -279,6 +281,18 @@ class FaultDraw {
       forMs,
       this.#across(replica).flatMap(([a, b]) => both(a, b)),
     );
+  }
+
+  /** The absence gives the replica a backlog. If it exceeds the horizon, the transfer begins with a snapshot. */
+  #cutTransfer(at: number, replica: string): void {
+    const { ids, durationMs } = this.#parts;
+    const awayMs = Math.min(at, this.#duration(1_200_000));
+    const ways = ids.filter((id) => id !== replica).flatMap((other) => both(replica, other));
+    this.#cut(at - awayMs, awayMs, ways);
+    if (this.#random.below(2) === 0)
+      this.#add(at - awayMs, { kind: 'horizon', replica, ms: 1 + Math.floor(awayMs / 4) });
+    const forMs = this.#pick([this.#duration(600_000), durationMs]);
+    this.#add(at, { kind: 'strand', replica, nth: 1 + this.#random.below(3), forMs });
   }
 
   #retiredReturn(at: number, replica: string): void {

@@ -115,6 +115,8 @@ export const FAULTS = {
   'clock-resumed': { inRun: 0.15, perHour: 2 },
   /** All replicas are off for a night, a weekend or a holiday. */
   weekend: { inRun: 0.15, perHour: 2 },
+  /** A replica returns from a partition, and is cut off again in the middle of a transfer, often until the end. */
+  'cut-transfer': { inRun: 0.4, perHour: 8 },
 } as const satisfies Readonly<Record<string, Odds>>;
 
 export type FaultName = keyof typeof FAULTS;
@@ -150,3 +152,6 @@ export const UNDETECTED_FAULTS: ReadonlySet<FaultName> = new Set([
   'clock-resumed',
   'weekend',
 ]);
+
+/** The kinds that cut transfers, with a fifth sequence. */
+export const TRANSFER_FAULTS: ReadonlySet<FaultName> = new Set(['cut-transfer']);

@@ -9,6 +9,7 @@ import {
   type FaultName,
   STORE_FAULTS,
   THINK_MS,
+  TRANSFER_FAULTS,
   UNDETECTED_FAULTS,
 } from './faults.js';
 import { withLulls } from './group/lulls.js';
@@ -61,6 +62,7 @@ const ACROSS = 0xac055;
 const APART = 0xa9a27;
 const OPERATING = 0x09e2a7;
 const UNDETECTED = 0x07de7ec7;
+const TRANSFERS = 0x72a5fe2;
 const LULLS = 0x1d1e_77a3;
 const GROUPING = 0x6409;
 const DEVICES = 0xde71c;
@@ -129,7 +131,7 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
   const faults = draw(
     random,
     FAULT_NAMES.filter(
-      (name) => !DRAWN_SEPARATELY.has(name) && !STORE_FAULTS.has(name) && !UNDETECTED_FAULTS.has(name),
+      (name) => ![DRAWN_SEPARATELY, STORE_FAULTS, UNDETECTED_FAULTS, TRANSFER_FAULTS].some((it) => it.has(name)),
     ),
     [],
   );
@@ -176,6 +178,10 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
   );
   const ofStore = isGroup ? [] : draw(seededRandom(seed ^ OPERATING), [...STORE_FAULTS], workload);
   const undetected = isGroup ? [] : draw(seededRandom(seed ^ UNDETECTED), [...UNDETECTED_FAULTS], workload);
+  const transfers = seededRandom(seed ^ TRANSFERS);
+  // The snapshots of a run are small, so half of the runs lower the limit beyond which they are merged as they arrive.
+  const transferBytes = pickOf([null, null, 20_000, 0], transfers);
+  const ofTransfers = isGroup ? [] : draw(transfers, [...TRANSFER_FAULTS], workload);
   const hasFaults = options.faults === 'all' || (options.faults !== 'none' && options.faults.length > 0);
   const ofDevices =
     devices.length === 0
@@ -188,8 +194,9 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
     ...(devices.length === 0 ? {} : { devices }),
     ...(links === null ? {} : { links }),
     ...world,
+    ...(transferBytes === null ? {} : { transferBytes }),
     actions: inOrder(
-      [...requests, ...workload, ...faults, ...apart, ...ofStore, ...undetected, ...ofDevices],
+      [...requests, ...workload, ...faults, ...apart, ...ofStore, ...undetected, ...ofTransfers, ...ofDevices],
       durationMs,
     ),
   };

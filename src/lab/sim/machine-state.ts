@@ -1,6 +1,5 @@
 import { assert, type Refused } from '../../base/outcome.js';
 import type { Conflict, ConflictsFrom, ConflictsReply } from '../../kv/core/messages/conflict.js';
-import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { StateEvent } from '../check/history.js';
 import { loggedOf, shownOf, stampOf, vectorOf } from './observe.js';
@@ -16,15 +15,14 @@ export function stateOf(machine: SimMachine, at: number, final: boolean, hasDevi
   if (replica === null || replica.status.isBehind || replica.status.isJoining || !machine.isSettled) return null;
   // The checks of devices judge their keys.
   const isShown = ({ key }: { readonly key: string }): boolean => !hasDevices || !isDeviceKey(key);
-  const [seen, log] = [replica.seen(), [...replica.log(null)]];
-  const logged = new VersionVector();
-  for (const { origin, acceptTime } of log) logged.raise(origin, acceptTime);
-  const held = seen.join(logged);
+  const seen = replica.seen();
+  // The store is compared with the log, and hides the writes of unfinished transfers. At the end there must be none.
+  const log = [...replica.log(null)].filter((write) => final || seen.includes(write));
   let showsUnclaimed = false;
   const store = [...replica.reader.entries(null, wallMs)].filter(isShown).map(({ key, value }) => {
     const reply = replica.read({ key, needs: null }, wallMs);
     assert(reply.kind === 'found', 'a listed key can be read');
-    showsUnclaimed ||= !held.includes(reply.stamp) || (reply.basis != null && !held.dominates(reply.basis));
+    showsUnclaimed ||= !seen.includes(reply.stamp) || (reply.basis != null && !seen.dominates(reply.basis));
     const entry = [key, shownOf(value), stampOf(reply.stamp)] as const;
     return reply.expires === undefined ? entry : ([...entry, reply.expires] as const);
   });

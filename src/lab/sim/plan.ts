@@ -45,6 +45,8 @@ export interface Plan {
   readonly maxDriftMs: number | null | 'default';
   /** `small`: behaviour that takes thousands of writes in production happens after a few (small-limits.ts). */
   readonly limits: 'usual' | 'small';
+  /** A replica's memory for held transfers, and for pinned targets, in bytes; absent: as in a server. */
+  readonly transferBytes?: number;
   /** The leader election protocol of the replicas' group; `none`: they form no group. */
   readonly group: 'none' | GroupOrder;
   /** `on`: the group keeps an SQL database, which clients use. */

@@ -34,6 +34,8 @@ export class Recorder {
   readonly faults = new Map<string, number>();
   /** Counts the errors of replicas and clients, by code. */
   readonly codes = new Map<string, number>();
+  /** Counts what the checks of the run itself have examined, by kind. */
+  readonly checked = new Map<string, number>();
   readonly failures: string[] = [];
   readonly lostWrites = new LostWrites();
   messages = 0;
@@ -66,6 +68,10 @@ export class Recorder {
 
   fault(kind: string): void {
     this.faults.set(kind, (this.faults.get(kind) ?? 0) + 1);
+  }
+
+  looked(kind: string): void {
+    this.checked.set(kind, (this.checked.get(kind) ?? 0) + 1);
   }
 
   code(code: string): void {

@@ -41,6 +41,8 @@ export interface RunResult {
   readonly faults: ReadonlyMap<string, number>;
   /** The errors of replicas and clients, counted by code. */
   readonly codes: ReadonlyMap<string, number>;
+  /** As in `Recorder`. */
+  readonly checked: ReadonlyMap<string, number>;
   readonly messages: number;
   readonly virtualMs: number;
   /**
@@ -80,6 +82,7 @@ export function runPlan(plan: Plan, ports: RunPorts): RunResult {
     operations: recorder.operations,
     faults: recorder.faults,
     codes: recorder.codes,
+    checked: recorder.checked,
     messages: recorder.messages,
     virtualMs: scheduler.now,
     rounds,

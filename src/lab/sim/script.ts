@@ -33,7 +33,7 @@ import {
 /** The scalar settings of a plan. */
 export type Settings = Omit<Plan, 'replicas' | 'clients' | 'devices' | 'links' | 'actions'>;
 
-const SETTINGS: { readonly [S in keyof Settings]: Form<Settings[S]> } = {
+const SETTINGS: { readonly [S in keyof Settings]-?: Form<Required<Settings>[S]> } = {
   seed: whole('N', 0),
   tieBreak: choice('higher', 'lower'),
   clock: choice('logical', 'hybrid'),
@@ -43,6 +43,7 @@ const SETTINGS: { readonly [S in keyof Settings]: Form<Settings[S]> } = {
   compactMs: whole('MS', 1),
   maxDriftMs: orWord(orNull(MS, 'off'), 'default', 'default'),
   limits: choice('usual', 'small'),
+  transferBytes: whole('BYTES', 0),
   group: choice('none', ...GROUP_ORDERS),
   sql: choice('off', 'on'),
   durationMs: MS,
@@ -232,8 +233,7 @@ function asWord(word: string): string {
 
 /** Returns the scalar settings, each as its name and its words. */
 export function writeSettings(settings: Settings): readonly string[] {
-  return Object.entries<Form<unknown>>(SETTINGS).flatMap(([name, form]) => [
-    name,
-    ...form.write(settings[name as keyof Settings]),
-  ]);
+  return Object.entries<Form<unknown>>(SETTINGS).flatMap(([name, form]) =>
+    name in settings ? [name, ...form.write(settings[name as keyof Settings])] : [],
+  );
 }

@@ -24,6 +24,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import type { DurableStorage } from '../../kv/storage/durable.js';
 import type { Reading, Vector } from '../check/history.js';
 import type { DiskFault } from './actions.js';
+import { AvailabilityCheck } from './availability-check.js';
 import { falsifyReply, falsifyRequest } from './byzantine.js';
 import { FaultyDirectory, PowerLoss } from './disk/faulty-directory.js';
 import { SimDisk } from './disk/sim-disk.js';
@@ -58,6 +59,10 @@ export interface SimMachineParts {
   /** Null if expiry is not checked. */
   readonly expiries: ExpiryCheck | null;
   readonly limits: SimLimits;
+  /** As in `AvailabilityCheck`. */
+  readonly holdsAll: boolean;
+  /** Called when the replica has taken a batch of `sender` that is not the last of its transfer. */
+  readonly onUnfinished: (sender: ReplicaId) => void;
   readonly checksum: (bytes: Uint8Array) => number;
   readonly witness: WitnessParts;
   /** The falsified batches, each with a description. */
@@ -145,6 +150,7 @@ export class SimMachine {
   #replica: Core | null = null;
   /** The vector that the replica claimed when it last answered a read. */
   #shown: { readonly seen: VersionVector; readonly vector: Vector } | null = null;
+  readonly #availability = new WeakMap<SimDisk, AvailabilityCheck>();
   #disks = 0;
   #runs = 0;
   #groupDisks = 0;
@@ -226,6 +232,7 @@ export class SimMachine {
     const seen = replica.seen();
     const isBeyond = (origin: Origin): boolean =>
       storage.run(origin, seen.get(origin), Number.POSITIVE_INFINITY).next().done !== true;
+    if (replica.status.held.length > 0) return true;
     return replica.status.received.some((it) => !seen.dominates(it)) || [...storage.origins()].some(isBeyond);
   }
 
@@ -326,6 +333,18 @@ export class SimMachine {
 
   get disk(): SimDisk {
     return this.#disk;
+  }
+
+  /** Notes that the disk has lost data, so that the replica may refuse its earlier sessions. */
+  forgetSessions(): void {
+    this.#availability.delete(this.#disk);
+  }
+
+  get #availabilityCheck(): AvailabilityCheck {
+    const { network, holdsAll } = this.#parts;
+    const check = this.#availability.get(this.#disk) ?? new AvailabilityCheck(network.recorder, holdsAll);
+    this.#availability.set(this.#disk, check);
+    return check;
   }
 
   /** Injects a disk fault. */
@@ -618,6 +637,8 @@ export class SimMachine {
     this.witness.watch(replica, config.storage);
     expiries?.watch({ id: this.host.name, replica, storage: config.storage, steady });
     this.#checkByzantineBatches(replica);
+    this.#observeTransfers(replica);
+    this.#addClaimsToReads(replica);
     this.#replica = replica;
     this.#shown = null;
     return replica;
@@ -629,19 +650,16 @@ export class SimMachine {
     this.#parts.onNoticed(this, code, message);
   }
 
-  /**
-   * Returns the driver as a service. Replies to reads also carry the replica's claims, and replies to pulls may be
-   * Byzantine.
-   */
+  /** Returns the driver as a service. Reads are checked for availability, and replies to pulls may be Byzantine. */
   #service(driver: Driver, stalls: StallWatch, keeper: () => LinkKeeper | null): ReplicaService {
     return withAnswers<KvOperation, Uint8Array>(served(driver, stalls, keeper), {
       read: (request, done) => {
-        const { seen, asOf } = this.#claimsNow(request);
-        driver.read(request, (outcome) => done(outcome.ok ? succeed({ seen, asOf, ...outcome.value }) : outcome));
+        const checked = this.#availabilityCheck.get(this.#replica as Core, request.key, done);
+        driver.read(request, checked);
       },
       readMany: (request, done) => {
-        const { seen, asOf } = this.#claimsNow(request);
-        driver.readMany(request, (outcome) => done(outcome.ok ? succeed({ seen, asOf, ...outcome.value }) : outcome));
+        const checked = this.#availabilityCheck.getMany(this.#replica as Core, request.keys, done);
+        driver.readMany(request, checked);
       },
       pull: (request, done) => driver.pull(request, this.#maybeByzantine(request, done)),
     });
@@ -703,6 +721,24 @@ export class SimMachine {
       });
     };
     return connection;
+  }
+
+  /** Adds the replica's claims to the replies to reads, in the step that serves them. */
+  #addClaimsToReads({ reader }: Core): void {
+    const { read, readMany } = reader;
+    reader.read = (request, now) => Object.assign(this.#claimsNow(request), read.call(reader, request, now));
+    reader.readMany = (request, now) => Object.assign(this.#claimsNow(request), readMany.call(reader, request, now));
+  }
+
+  #observeTransfers(replica: Core): void {
+    const { integrate } = replica;
+    replica.integrate = (peer, request, batch, ...times) => {
+      const outcome = integrate.call(replica, peer, request, batch, ...times);
+      if (outcome.kind !== 'integrated' || !batch.more) return outcome;
+      this.#availabilityCheck.integrated(replica, batch, outcome.fresh);
+      this.#parts.onUnfinished(peer);
+      return outcome;
+    };
   }
 
   /** Checks that the replica rejects falsified batches, and that they change nothing. */

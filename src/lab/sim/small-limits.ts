@@ -1,5 +1,5 @@
 import type { StorageLimits } from '../../disk/limits.js';
-import type { CoreLimits } from '../../kv/core/model/limits.js';
+import { type CoreLimits, TRANSFER_LIMITS } from '../../kv/core/model/limits.js';
 import type { Plan } from './plan.js';
 
 /**
@@ -57,3 +57,11 @@ export const SIM_LIMITS: Readonly<Record<Plan['limits'], SimLimits>> = {
   usual: { core: {}, storage: {} },
   small: { core: SMALL_CORE, storage: SMALL_STORAGE },
 };
+
+/** The limits of a plan's replicas. */
+export function limitsOf({ limits, transferBytes: bytes }: Plan): SimLimits {
+  const { core, storage } = SIM_LIMITS[limits];
+  const transfers =
+    bytes === undefined ? TRANSFER_LIMITS : { heldBytesMax: bytes, heldStepBytes: bytes / 8, pinnedBytesMax: bytes };
+  return { core: { ...core, ...transfers }, storage };
+}

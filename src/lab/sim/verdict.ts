@@ -108,7 +108,7 @@ export const checkPlan: PlanChecker = (plan, ports) => {
     rounds: run.rounds,
     operations: { ...run.operations },
     faults: Object.fromEntries(run.faults),
-    checked: Object.fromEntries(report.checks.map(({ check, looked }) => [check, looked])),
+    checked: Object.fromEntries([...report.checks.map(({ check, looked }) => [check, looked]), ...run.checked]),
     excused: Object.fromEntries(report.checks.map(({ check, excused }) => [check, excused])),
     excuses: report.excuses,
     violations: violationsIn(run, report),

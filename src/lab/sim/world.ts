@@ -21,7 +21,7 @@ import { REPLICA_CALLS, type ReplicaHost, type ReplicaNetwork } from './replica-
 import { Scheduler } from './scheduler.js';
 import { SimClient } from './sim-client.js';
 import { SimMachine, type SimMachineParts } from './sim-machine.js';
-import { SIM_LIMITS } from './small-limits.js';
+import { limitsOf } from './small-limits.js';
 import type { SimDatabases } from './sqlite/sim-databases.js';
 
 /** The longest time, in milliseconds, until the operator reacts to a problem. */
@@ -66,6 +66,8 @@ export class World {
   /** Machines whose replica was fenced as a copy. The operator is about to restart them. */
   readonly #fenced = new Set<SimMachine>();
   readonly #doubles = new Set<SimMachine>();
+  /** The replicas that are cut off once so many more of their batches have left a transfer unfinished. */
+  readonly #stranding = new Map<string, { left: number; readonly forMs: number }>();
   /** The links that a later action of the plan creates. */
   readonly #unmade: Set<string>;
   /** The operator of the group; null if the run has no group. */
@@ -131,6 +133,9 @@ export class World {
       case 'weather':
         this.#actOnNetwork(action);
         break;
+      case 'strand':
+        this.#stranding.set(action.replica, { left: action.nth, forMs: action.forMs });
+        break;
       case 'sleep':
         this.#sleep(action);
         break;
@@ -179,6 +184,7 @@ export class World {
   /** Records that the machine's data is lost, or is about to be. */
   lose(machine: SimMachine): void {
     machine.witness.release();
+    machine.forgetSessions();
     this.recorder.lostWrites.lose(machine.id);
     this.#recordLifecycle(machine, 'lost');
   }
@@ -267,7 +273,9 @@ export class World {
       settings: this.#settings,
       maxDriftMs: this.#plan.maxDriftMs === 'default' ? undefined : this.#plan.maxDriftMs,
       expiries: this.#expiries,
-      limits: SIM_LIMITS[this.#plan.limits],
+      limits: limitsOf(this.#plan),
+      holdsAll: this.#plan.transferBytes === undefined && this.#plan.limits === 'usual',
+      onUnfinished: (sender) => this.#onUnfinished(sender),
       checksum: this.#ports.checksum,
       stateMachine: kvMachineWith(this.#ports.procedures),
       witness: { recorder: this.recorder, nameOf: hasDevices ? (batch) => this.fleet?.nameOf(batch) : null },
@@ -300,6 +308,23 @@ export class World {
     const links = this.#plan.links?.filter((link) => link.includes(id) && this.#isLinked(...link));
     if (links === undefined) return this.peersOf(id).map(({ host }) => host);
     return links.map(([a, b]) => this.network.host(a === id ? b : a));
+  }
+
+  #onUnfinished(sender: string): void {
+    const { network, scheduler } = this;
+    const stranding = this.#stranding.get(sender);
+    if (stranding === undefined || --stranding.left > 0 || scheduler.now >= this.#plan.durationMs) return;
+    this.#stranding.delete(sender);
+    this.recorder.fault('cut-transfer');
+
+    const own = network.host(sender);
+    const ways = this.peersOf(sender).flatMap(({ host }) => [[own, host] as const, [host, own] as const]);
+    scheduler.after(0, () => {
+      for (const [from, to] of ways) network.cut(from, to);
+    });
+    scheduler.after(stranding.forMs, () => {
+      for (const [from, to] of ways) network.wire(from, to).isCut = false;
+    });
   }
 
   #sleep({ who, forMs }: Extract<Action, { kind: 'sleep' }>): void {

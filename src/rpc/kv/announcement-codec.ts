@@ -1,8 +1,8 @@
+import type { Gap } from '../../kv/core/messages/gap.js';
 import type {
   ClockSkip,
   Correction,
   Fork,
-  Gap,
   Horizon,
   OriginStarts,
   RangeShift,
@@ -86,7 +86,7 @@ const fork = recordOf<Fork>('Fork', {
   id: required(4, time),
 });
 
-const gap = recordOf<Gap>('Gap', {
+export const gap: Codec<Gap> = recordOf<Gap>('Gap', {
   origin: required(1, origin),
   after: required(2, time),
   upTo: required(3, time),

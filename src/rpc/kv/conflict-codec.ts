@@ -31,6 +31,7 @@ import {
   missingReply,
   versionVector,
 } from '../schema.js';
+import { gap } from './announcement-codec.js';
 import { writeName } from './history-codec.js';
 import { operation } from './operation-codec.js';
 import { fromNow, fromStamp } from './watch-codec.js';
@@ -102,6 +103,7 @@ const conflicts: Codec<ConflictsPage> = structOf<ConflictsPage>('Conflicts').bui
     cursor: required(2, conflictCursor),
     more: required(3, bool),
     total: optional(4, count),
+    gaps: optional(5, list(gap)),
   },
   () => ({ kind: 'conflicts' }),
 );

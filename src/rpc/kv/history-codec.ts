@@ -32,6 +32,7 @@ import {
   time,
   versionVector,
 } from '../schema.js';
+import { gap } from './announcement-codec.js';
 import { operation } from './operation-codec.js';
 
 /* The messages of KeyValue:history. */
@@ -130,6 +131,7 @@ const historyPage: Codec<Page> = structOf<Page>('HistoryPage').buildWith(
     writes: required(2, list(pastWrite)),
     more: required(3, bool),
     basis: optional(4, versionVector),
+    gaps: optional(5, list(gap)),
   },
   () => ({ kind: 'history' }),
 );

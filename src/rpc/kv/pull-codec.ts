@@ -242,6 +242,21 @@ export const report: Codec<Report> = structOf<Report>('Report')
   .required(2, 'retired', originSet, (report) => report.retired)
   .build((attestations, retired) => ({ attestations, retired }));
 
+const survey: Codec<Survey> = structOf<Survey>('Survey')
+  .required(1, 'id', time)
+  .required(2, 'writes', versionVector)
+  .optional(3, 'whole', versionVector)
+  .build((id, writes, whole) => (whole === null ? { id, writes } : { id, writes, whole }));
+
+const surveyAnswer: Codec<SurveyAnswer> = structOf<SurveyAnswer>('SurveyAnswer')
+  .required(1, 'survey', time)
+  .required(2, 'member', origin)
+  .required(3, 'holds', versionVector)
+  .optional(4, 'beyond', versionVector)
+  .build((asked, member, holds, beyond) =>
+    beyond === null ? { survey: asked, member, holds } : { survey: asked, member, holds, beyond },
+  );
+
 export const pullBatch: Codec<PullBatch<KvOperation>> = structOf<PullBatch<KvOperation>>('PullBatch')
   .required(1, 'sender', origin, (batch) => batch.from)
   .required(2, 'resumed', bool, (batch) => batch.resumed)
@@ -267,25 +282,14 @@ export const pullBatch: Codec<PullBatch<KvOperation>> = structOf<PullBatch<KvOpe
       restrictions: optional(25, packedWrites),
       stranded: optional(26, time),
       hasInspections: optional(27, bool),
+      target: optional(28, versionVector),
+      reachesTarget: optional(29, bool),
+      surveys: optional(30, list(survey)),
+      surveyAnswers: optional(31, list(surveyAnswer)),
     },
     (from, resumed, writes, seen, more, standing, store, left, report) => {
       return { from, resumed, writes, seen, more, standing, store, left, report };
     },
-  );
-
-const survey: Codec<Survey> = structOf<Survey>('Survey')
-  .required(1, 'id', time)
-  .required(2, 'writes', versionVector)
-  .optional(3, 'whole', versionVector)
-  .build((id, writes, whole) => (whole === null ? { id, writes } : { id, writes, whole }));
-
-const surveyAnswer: Codec<SurveyAnswer> = structOf<SurveyAnswer>('SurveyAnswer')
-  .required(1, 'survey', time)
-  .required(2, 'member', origin)
-  .required(3, 'holds', versionVector)
-  .optional(4, 'beyond', versionVector)
-  .build((asked, member, holds, beyond) =>
-    beyond === null ? { survey: asked, member, holds } : { survey: asked, member, holds, beyond },
   );
 
 export const newsRequest: Codec<UpdateNotice> = structOf<UpdateNotice>('NewsRequest')

@@ -108,7 +108,7 @@ function record(replica: ReplicaConnection, ageMs: number, timeoutMs: number): P
   );
 }
 
-/** An export has only the writes that the replica claims, but its reads show others too. */
+/** An export has only the writes that the replica claims, but it may have the only copy of others. */
 async function defectsOfStore(
   replica: ReplicaConnection,
   status: Status,
@@ -119,7 +119,7 @@ async function defectsOfStore(
   const origins = await awaitClaims(replica, status, Math.min(SYNC_WAIT_MS, timeoutMs), timeoutMs);
   if (origins.length === 0) return [];
   const whose = [...new Set(origins.map(replicaIdOf))].join(', ');
-  return [{ kind: 'stale', what: `the store, because the replica shows writes of ${whose} from an unfinished sync` }];
+  return [{ kind: 'stale', what: `the store, because the replica has writes of ${whose} from an unfinished sync` }];
 }
 
 /** Reads a new backup back, and checks each database, so that a corrupt one does not displace a sound copy. */

@@ -132,7 +132,7 @@ class ObservedWorld extends ProcessWorld {
     const raise = (what: BaristaError | string): never => {
       throw new Error(`${what}`);
     };
-    super(options, raise, raise);
+    super(options, { report: raise, warn: raise });
   }
 
   get ids(): readonly string[] {

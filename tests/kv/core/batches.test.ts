@@ -96,7 +96,7 @@ describe('a batch', () => {
     expect(log(b)).toEqual(log(a));
   });
 
-  test('received in a transfer shows in multi-key reads once it is claimed, with the rest of the transfer', () => {
+  test('received in a transfer shows once it is claimed, with the rest of the transfer', () => {
     const [a, b] = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
     b.accept(put('old', 1, 'x', 'old'), 0);
     a.accept(batch('c', 1, { x: '1', y: '1' }, 5), 0);
@@ -104,12 +104,12 @@ describe('a batch', () => {
     // It replaces a part, and comes after the batch.
     a.accept(put('c', 2, 'x', '2'), 0);
     pullOne(b, a);
-    expect([get(b, 'x'), get(b, 'y')]).toEqual(['1', '1']);
+    expect([get(b, 'x'), get(b, 'y')]).toEqual(['old', 'absent']);
     expect(together(b, 'x', 'y')).toBe('old -');
     expect(scanned(b)).toBe('x=old');
     const held = page(b, { entriesMax: 1, hold: true });
     pullOne(b, a);
-    expect(together(b, 'x', 'y', 'z')).toBe('old - plain');
+    expect(together(b, 'x', 'y', 'z')).toBe('old - -');
     pull(b, a);
     expect(together(b, 'x', 'y', 'z')).toBe('2 1 plain');
     // The state that was held when it had come, and was not claimed.
@@ -254,7 +254,7 @@ describe('a batch of an incarnation that has ended', () => {
     expect([before, parts, behind]).toEqual([['x'], ['n', 'w', 'x'], ['w']]);
     pullOne(a.replica, c.replica, LATER);
     pullOne(a.replica, c.replica, LATER);
-    expect(together(a.replica, 'n', 'w', 'x')).toBe('- - before');
+    expect(together(a.replica, 'n', 'w', 'x')).toBe('- - -');
     pull(a.replica, c.replica, LIMITS, LATER);
     for (const { replica } of [a, c]) expect(together(replica, 'n', 'w', 'x')).toBe('3 behind 1');
   });

@@ -156,17 +156,17 @@ test('a later page depends on the deletes of its snapshot, although the key was 
   expect(get(session, away)).toBe('missing');
 });
 
-test('a delete of an unfinished transfer counts for the reads that show it', () => {
+test('a delete of an unfinished transfer counts for reads once it is claimed', () => {
   const { sites, a, b, away } = shop();
   b.batch({ k: DELETE, l: DELETE });
   b.write('m', put('x'));
   a.pullSome(b, 1);
   const [single, together] = [sessionOf(), sessionOf()];
-  expect([get(single, a), get(single, away)]).toEqual(['absent', 'missing']);
+  expect([get(single, a), get(single, away)]).toEqual(['7', '7']);
   expect(page(together, a).entries.map(({ key }) => key)).toEqual(['k']);
   expect(together.state.highest).toBe(0);
   sites.exchange(a, b);
-  expect(get(single, a)).toBe('absent');
+  expect([get(single, a), get(single, away)]).toEqual(['absent', 'missing']);
 });
 
 test('a replica that has lost a received delete in a crash does not show the value to a session that read it', () => {

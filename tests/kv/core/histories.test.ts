@@ -60,7 +60,7 @@ describe('the history of a key', () => {
     expect(ask(a, { key: 'nothing' })).toEqual({ kind: 'history', base: null, writes: [], more: false });
   });
 
-  test('says of each whether it is claimed, and whether every member holds it', () => {
+  test('shows a write once it is claimed, and says whether every member holds it', () => {
     const [a, b] = [replicaOf('a'), replicaOf('b')] as const;
     introduce([a, b]);
     a.accept(put('ana', 1, 'k', 'a'), 0);
@@ -68,7 +68,7 @@ describe('the history of a key', () => {
     // The first batch of two.
     const request = b.nextPull(a.id, { ...LIMITS, writesMax: 1 });
     b.integrate(a.id, request, serve(a, request), 0);
-    expect(lines(ask(b))).toEqual(['1@a#1 ana put a received stands']);
+    expect(lines(ask(b))).toEqual([]);
     exchange([a, b]);
     expect(lines(ask(b))).toEqual(['1@a#1 ana put a stable overwritten', '2@a#1 ben put b stable stands']);
     b.accept(put('cem', 1, 'k', 'c'), 0);

@@ -300,7 +300,7 @@ describe('an interrupted transfer', () => {
     const request = one.replica.nextPull(other.replica.id, { ...LIMITS, writesMax: 1 });
     one.replica.integrate(other.replica.id, request, serve(other.replica, request, NOW), NOW);
     one.replica.interrupted(other.replica.id);
-    expect(store(one.replica)).toEqual(['k=old']);
+    expect(one.replica.status.hidden).toBe(1);
     one.replica.accept(put('y', 1, 'own', 'w'), LATER);
     // From here on this replica, which is not heard from again, may have compacted up to a second earlier.
     tryPull(gone.replica, one.replica, LATER);

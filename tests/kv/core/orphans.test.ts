@@ -5,7 +5,6 @@ import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import {
   exchange,
   fold,
-  get,
   introduce,
   type KvReplica,
   LIMITS,
@@ -40,7 +39,7 @@ test("writes delivered only by an interrupted transfer survive the loss of their
   const { a, c, b2 } = leaveOrphan();
   for (const replica of [a, c]) replica.meet(b2.origin);
   exchange([a, c, b2], LATER);
-  expect([a, c, b2].map((replica) => get(replica, 'k'))).toEqual(['orphan', 'absent', 'absent']);
+  expect([a, c, b2].map((replica) => replica.status.hidden)).toEqual([1, 0, 0]);
   fold(a, LATER);
   exchange([a, c, b2], LATER);
   expect([a, c, b2].map((replica) => store(replica))).toEqual([['k=orphan'], ['k=orphan'], ['k=orphan']]);
@@ -67,7 +66,7 @@ test('an orphaned write is not claimed while a member may still replicate it', (
   a.meet(b2.origin);
   exchange([a, b2], LATER);
   fold(a, LATER);
-  expect([get(a, 'k'), a.seen().get('b#1' as Origin)]).toEqual(['orphan', 0]);
+  expect([a.status.hidden, a.seen().get('b#1' as Origin)]).toEqual([1, 0]);
   exchange([a, c, b2], LATER);
   fold(a, LATER);
   expect(log(a)).toEqual([`${a.seen().get('b#1' as Origin)}@b#1 k`]);

@@ -290,7 +290,7 @@ describe('a transfer of the log', () => {
     const corrections = [{ origin: a.origin, after: 1, upTo: 4 }];
     late.replica.integrate(a.id, request, { ...serve(a, request), corrections }, 0);
     late.replica = openOver(late.storage, 'late', {}, { life: 1 });
-    expect([store(late.replica), late.replica.nextPull(a.id, LIMITS).resume]).toEqual([['k0=v'], null]);
+    expect([late.replica.status.hidden, late.replica.nextPull(a.id, LIMITS).resume]).toEqual([1, null]);
   });
 
   test('is forgotten once it is complete, also by the storage', () => {

@@ -272,8 +272,14 @@ for (const folded of [false, true]) {
       expect(world.status(late).seen.dominates(world.status(a).seen)).toBe(true);
     });
 
-    test('resumes when the replica restarts midway', () => {
+    test('resumes when the replica keeps restarting midway', () => {
       const storage = new MemoryStorage<KvOperation>(kvOperationCodec);
+      // These two runs hold the pages in memory.
+      for (let run = 0; run < 2; run++) {
+        const late = start(storage);
+        stabilize(late, 40);
+        late.host.end();
+      }
       const pulls = world.calls('pull');
       for (const restarts of [1, 2, 3]) {
         const late = start(storage);

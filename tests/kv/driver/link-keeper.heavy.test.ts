@@ -426,6 +426,23 @@ describe.each([
   });
 });
 
+test.each(['depot', 'till', 'other'])('a wait at %s ends within seconds, across shops behind NAT', (id) => {
+  terms = { ...TERMS, clock: 'hybrid' };
+  const depot = start('depot', []);
+  const shop = start('shop', [at(depot)], NOWHERE);
+  const nodes = { depot, till: start('till', [at(shop)]), other: start('other', [at(depot)], NOWHERE) };
+  const node = nodes[id];
+  for (const stable of [false, true, false, true]) {
+    world.sleep(200_000);
+    world.put(node, 'price');
+    const { origin, seen } = world.status(node);
+    const request = { stamp: { origin, acceptTime: seen.get(origin) }, holders: 4, stable, budgetMs: 4_000 };
+    const { value } = world.answer((done) => node.line.writeState(request, 60_000, done));
+    expect(value.holders).toHaveLength(4);
+    expect(value.stable || !stable).toBe(true);
+  }
+});
+
 test('a replica learns that a write has arrived, also if that took longer than a period', () => {
   const hub = start('hub', []);
   const till = start('till', [at(hub)]);

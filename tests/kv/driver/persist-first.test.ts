@@ -80,6 +80,7 @@ describe('while a flush is in flight', () => {
   const get = (key: string) => begin((done) => b.line.read({ key, needs: null }, 60_000, done));
   const pull = (to: Node, from: Node) =>
     begin((done) => to.line.stabilize({ peers: [from.id], budgetMs: 60_000, compact: false }, 60_000, done));
+  const isStored = (key: string) => storage.history(key).length > 0;
   const end = (outcome?: Outcome<void>): void => {
     storage.end(outcome);
     world.sleep(200);
@@ -106,9 +107,18 @@ describe('while a flush is in flight', () => {
     world.put(c, 'k');
     pull(b, c);
     pull(a, b);
-    expect([world.has(b, 'k'), world.has(a, 'k')]).toEqual([true, false]);
+    expect([isStored('k'), world.has(a, 'k')]).toEqual([true, false]);
     end();
     expect(world.has(a, 'k')).toBe(true);
+  });
+
+  test('a read waits if it shows a claim that a crash would lose', () => {
+    world.put(c, 'k');
+    pull(b, c);
+    const [claimed, other] = [get('k'), get('first')];
+    expect([claimed, other]).toMatchObject([[], [{ ok: true }]]);
+    end();
+    expect(claimed).toMatchObject([{ value: { kind: 'found' } }]);
   });
 
   test('no pull carries claims that depend on it', () => {
@@ -116,7 +126,7 @@ describe('while a flush is in flight', () => {
     world.put(c, 'of c');
     pull(b, c);
     pull(b, a);
-    expect([world.has(b, 'of c'), world.has(b, 'of a')]).toEqual([true, false]);
+    expect([isStored('of c'), isStored('of a')]).toEqual([true, false]);
     end();
     expect(world.has(b, 'of a')).toBe(true);
   });

@@ -3,7 +3,9 @@ import type { ClientId } from '../../../src/base/ids.js';
 import type { Outcome } from '../../../src/base/outcome.js';
 import type { WatchCursor, WatchReply, WatchRequest } from '../../../src/kv/core/messages/watch.js';
 import { Watches } from '../../../src/kv/core/reads/watches.js';
-import { type Node, World } from './world.js';
+import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
+import { MemoryStorage } from '../../../src/kv/storage/memory.js';
+import { type Node, TERMS, World } from './world.js';
 
 const HOUR = 3_600_000;
 type Reply = WatchReply<Uint8Array>;
@@ -81,7 +83,7 @@ describe('a watch that waits', () => {
     const request = { peers: [a.id], budgetMs: 10_000, compact: false };
     b.line.stabilize(request, 60_000, () => undefined);
     world.sleep(20);
-    expect([world.has(b, 'k'), world.status(b).seen.get(world.status(a).origin)]).toEqual([true, 0]);
+    expect([world.status(b).writes > 0, world.status(b).seen.get(world.status(a).origin)]).toEqual([true, 0]);
     const answers = ask(b, { prefix: 'k', from: { kind: 'cursor', cursor }, budgetMs: 20_000 });
     world.sleep(500);
     expect(toldTo(answers)).toEqual([['k']]);
@@ -151,4 +153,25 @@ describe('a watch that waits', () => {
     looks.mockRestore();
     expect(answers.map(toldTo)).toEqual(Array.from({ length: 500 }, () => [['k/1']]));
   });
+});
+
+test('a repair fails the open watches of its key, also one between two requests, and no others', () => {
+  const storage = new MemoryStorage(kvOperationCodec);
+  const settings = { antiEntropyMs: 1_000, compactMs: 1_000, waitMsMax: HOUR };
+  const [a, b] = [world.start('a', settings), world.start('b', settings, TERMS, null, storage)];
+  world.link(a, b);
+  world.put(a, 'price/tea');
+  world.sleep(1_000);
+  const from = { kind: 'cursor', cursor: begin(b) };
+  const names = ['price/', 'stock/'];
+  const waiting = names.map((prefix) => wait(b, prefix, { budgetMs: 110_000 }));
+  for (const prefix of names) ask(b, { prefix, from, name: prefix });
+
+  world.sleep(20);
+  storage.remove('price/tea', 0);
+  world.sleep(115_000);
+  expect(world.has(b, 'price/tea')).toBe(true);
+  const continued = names.map((prefix) => ask(b, { prefix, from, name: prefix }));
+  world.sleep(20);
+  for (const answers of [waiting, continued]) expect(answers.map(toldTo)).toEqual([['ERR_FOLDED'], [[]]]);
 });

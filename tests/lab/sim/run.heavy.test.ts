@@ -132,6 +132,7 @@ const EFFECTS: Readonly<Record<FaultName, readonly string[]>> = {
   'clock-lasting': ['clock'],
   'clock-resumed': ['clock', 'crash'],
   weekend: ['skip', 'crash'],
+  'cut-transfer': ['cut-transfer'],
 };
 
 describe('faults take effect, and do no harm', () => {

@@ -837,13 +837,26 @@ declare class PastBase {
       constructor(args?: { stamp: AcceptStamp; client: string; operation: Operation; fate: Fate; date?: Int64; });
   }
 
+/**
+ * The claims to the writes of `origin` in (after, upTo] may lack some, which writes in `awaited` replaced.
+ */
+declare class Gap {
+    public origin: Origin;
+    public after: Int64;
+    public upTo: Int64;
+    public awaited: VectorEntry[];
+
+      constructor(args?: { origin: Origin; after: Int64; upTo: Int64; awaited: VectorEntry[]; });
+  }
+
 declare class HistoryPage {
     public base?: PastBase;
     public writes: PastWrite[];
     public more: boolean;
     public basis?: VectorEntry[];
+    public gaps?: Gap[];
 
-      constructor(args?: { base?: PastBase; writes: PastWrite[]; more: boolean; basis?: VectorEntry[]; });
+      constructor(args?: { base?: PastBase; writes: PastWrite[]; more: boolean; basis?: VectorEntry[]; gaps?: Gap[]; });
   }
 
 /**
@@ -920,8 +933,9 @@ declare class Conflicts {
     public cursor: ConflictCursor;
     public more: boolean;
     public total?: number;
+    public gaps?: Gap[];
 
-      constructor(args?: { conflicts: Conflict[]; cursor: ConflictCursor; more: boolean; total?: number; });
+      constructor(args?: { conflicts: Conflict[]; cursor: ConflictCursor; more: boolean; total?: number; gaps?: Gap[]; });
   }
 
 /**
@@ -1286,18 +1300,6 @@ declare class Fork {
   }
 
 /**
- * The claims to the writes of `origin` in (after, upTo] may lack some, which writes in `awaited` replaced.
- */
-declare class Gap {
-    public origin: Origin;
-    public after: Int64;
-    public upTo: Int64;
-    public awaited: VectorEntry[];
-
-      constructor(args?: { origin: Origin; after: Int64; upTo: Int64; awaited: VectorEntry[]; });
-  }
-
-/**
  * The responder's clocks, plus the offset of a ClockSkip.
  */
 declare class WallReport {
@@ -1356,6 +1358,29 @@ declare class Report {
   }
 
 /**
+ * Asks every replica which of the given writes it has, on behalf of a waiting caller. Neighbours forward it.
+ */
+declare class Survey {
+    public id: Int64;
+    public writes: VectorEntry[];
+    public whole?: VectorEntry[];
+
+      constructor(args?: { id: Int64; writes: VectorEntry[]; whole?: VectorEntry[]; });
+  }
+
+/**
+ * A replica's reply to a survey. It returns along the path of the survey.
+ */
+declare class SurveyAnswer {
+    public survey: Int64;
+    public member: Origin;
+    public holds: VectorEntry[];
+    public beyond?: VectorEntry[];
+
+      constructor(args?: { survey: Int64; member: Origin; holds: VectorEntry[]; beyond?: VectorEntry[]; });
+  }
+
+/**
  * The next writes the requester lacks.
  */
 declare class PullBatch {
@@ -1385,8 +1410,12 @@ declare class PullBatch {
     public restrictions?: PackedWrites;
     public stranded?: Int64;
     public hasInspections?: boolean;
+    public target?: VectorEntry[];
+    public reachesTarget?: boolean;
+    public surveys?: Survey[];
+    public surveyAnswers?: SurveyAnswer[];
 
-      constructor(args?: { sender: Origin; resumed: boolean; writes: PackedWrites; seen: VectorEntry[]; more: boolean; standing: Standing; store?: StorePage; left?: Int64; report?: Report; replaced?: VectorEntry[]; edition?: number; number?: Int64; follows?: Int64; horizon?: Horizon; corrections?: Correction[]; comparison?: Comparison; starts?: OriginStarts[]; forks?: Fork[]; gaps?: Gap[]; wall?: WallReport; skip?: ClockSkip; startsDigest?: Int64; recovered?: RecoveredRuns[]; restrictions?: PackedWrites; stranded?: Int64; hasInspections?: boolean; });
+      constructor(args?: { sender: Origin; resumed: boolean; writes: PackedWrites; seen: VectorEntry[]; more: boolean; standing: Standing; store?: StorePage; left?: Int64; report?: Report; replaced?: VectorEntry[]; edition?: number; number?: Int64; follows?: Int64; horizon?: Horizon; corrections?: Correction[]; comparison?: Comparison; starts?: OriginStarts[]; forks?: Fork[]; gaps?: Gap[]; wall?: WallReport; skip?: ClockSkip; startsDigest?: Int64; recovered?: RecoveredRuns[]; restrictions?: PackedWrites; stranded?: Int64; hasInspections?: boolean; target?: VectorEntry[]; reachesTarget?: boolean; surveys?: Survey[]; surveyAnswers?: SurveyAnswer[]; });
   }
 
 declare class InspectionQuestion {
@@ -1427,29 +1456,6 @@ declare class NextInspectionReply {
     public question?: InspectionQuestion;
 
       constructor(args?: { number?: Int64; question?: InspectionQuestion; });
-  }
-
-/**
- * Asks every replica which of the given writes it has, on behalf of a waiting caller. Neighbours forward it.
- */
-declare class Survey {
-    public id: Int64;
-    public writes: VectorEntry[];
-    public whole?: VectorEntry[];
-
-      constructor(args?: { id: Int64; writes: VectorEntry[]; whole?: VectorEntry[]; });
-  }
-
-/**
- * A replica's reply to a survey. It returns along the path of the survey.
- */
-declare class SurveyAnswer {
-    public survey: Int64;
-    public member: Origin;
-    public holds: VectorEntry[];
-    public beyond?: VectorEntry[];
-
-      constructor(args?: { survey: Int64; member: Origin; holds: VectorEntry[]; beyond?: VectorEntry[]; });
   }
 
 /**

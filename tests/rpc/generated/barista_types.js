@@ -6033,12 +6033,135 @@ const PastBase = module.exports.PastBase = class {
   }
 
 };
+const Gap = module.exports.Gap = class {
+  constructor(args) {
+    this.origin = null;
+    this.after = null;
+    this.upTo = null;
+    this.awaited = null;
+    if (args) {
+      if (args.origin !== undefined && args.origin !== null) {
+        this.origin = new ttypes.Origin(args.origin);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field origin is unset!');
+      }
+      if (args.after !== undefined && args.after !== null) {
+        this.after = args.after;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field after is unset!');
+      }
+      if (args.upTo !== undefined && args.upTo !== null) {
+        this.upTo = args.upTo;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field upTo is unset!');
+      }
+      if (args.awaited !== undefined && args.awaited !== null) {
+        this.awaited = Thrift.copyList(args.awaited, [ttypes.VectorEntry]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field awaited is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.origin = new ttypes.Origin();
+          this.origin.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.after = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.upTo = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.LIST) {
+          this.awaited = [];
+          const _rtmp3166 = input.readListBegin();
+          const _size165 = _rtmp3166.size || 0;
+          for (let _i167 = 0; _i167 < _size165; ++_i167) {
+            let elem168 = null;
+            elem168 = new ttypes.VectorEntry();
+            elem168.read(input);
+            this.awaited.push(elem168);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('Gap');
+    if (this.origin !== null && this.origin !== undefined) {
+      output.writeFieldBegin('origin', Thrift.Type.STRUCT, 1);
+      this.origin.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.after !== null && this.after !== undefined) {
+      output.writeFieldBegin('after', Thrift.Type.I64, 2);
+      output.writeI64(this.after);
+      output.writeFieldEnd();
+    }
+    if (this.upTo !== null && this.upTo !== undefined) {
+      output.writeFieldBegin('upTo', Thrift.Type.I64, 3);
+      output.writeI64(this.upTo);
+      output.writeFieldEnd();
+    }
+    if (this.awaited !== null && this.awaited !== undefined) {
+      output.writeFieldBegin('awaited', Thrift.Type.LIST, 4);
+      output.writeListBegin(Thrift.Type.STRUCT, this.awaited.length);
+      for (let iter169 in this.awaited) {
+        if (this.awaited.hasOwnProperty(iter169)) {
+          iter169 = this.awaited[iter169];
+          iter169.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const HistoryPage = module.exports.HistoryPage = class {
   constructor(args) {
     this.base = null;
     this.writes = null;
     this.more = null;
     this.basis = null;
+    this.gaps = null;
     if (args) {
       if (args.base !== undefined && args.base !== null) {
         this.base = new ttypes.PastBase(args.base);
@@ -6055,6 +6178,9 @@ const HistoryPage = module.exports.HistoryPage = class {
       }
       if (args.basis !== undefined && args.basis !== null) {
         this.basis = Thrift.copyList(args.basis, [ttypes.VectorEntry]);
+      }
+      if (args.gaps !== undefined && args.gaps !== null) {
+        this.gaps = Thrift.copyList(args.gaps, [ttypes.Gap]);
       }
     }
   }
@@ -6080,13 +6206,13 @@ const HistoryPage = module.exports.HistoryPage = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3166 = input.readListBegin();
-          const _size165 = _rtmp3166.size || 0;
-          for (let _i167 = 0; _i167 < _size165; ++_i167) {
-            let elem168 = null;
-            elem168 = new ttypes.PastWrite();
-            elem168.read(input);
-            this.writes.push(elem168);
+          const _rtmp3171 = input.readListBegin();
+          const _size170 = _rtmp3171.size || 0;
+          for (let _i172 = 0; _i172 < _size170; ++_i172) {
+            let elem173 = null;
+            elem173 = new ttypes.PastWrite();
+            elem173.read(input);
+            this.writes.push(elem173);
           }
           input.readListEnd();
         } else {
@@ -6103,13 +6229,29 @@ const HistoryPage = module.exports.HistoryPage = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.basis = [];
-          const _rtmp3170 = input.readListBegin();
-          const _size169 = _rtmp3170.size || 0;
-          for (let _i171 = 0; _i171 < _size169; ++_i171) {
-            let elem172 = null;
-            elem172 = new ttypes.VectorEntry();
-            elem172.read(input);
-            this.basis.push(elem172);
+          const _rtmp3175 = input.readListBegin();
+          const _size174 = _rtmp3175.size || 0;
+          for (let _i176 = 0; _i176 < _size174; ++_i176) {
+            let elem177 = null;
+            elem177 = new ttypes.VectorEntry();
+            elem177.read(input);
+            this.basis.push(elem177);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 5:
+        if (ftype == Thrift.Type.LIST) {
+          this.gaps = [];
+          const _rtmp3179 = input.readListBegin();
+          const _size178 = _rtmp3179.size || 0;
+          for (let _i180 = 0; _i180 < _size178; ++_i180) {
+            let elem181 = null;
+            elem181 = new ttypes.Gap();
+            elem181.read(input);
+            this.gaps.push(elem181);
           }
           input.readListEnd();
         } else {
@@ -6135,10 +6277,10 @@ const HistoryPage = module.exports.HistoryPage = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter173 in this.writes) {
-        if (this.writes.hasOwnProperty(iter173)) {
-          iter173 = this.writes[iter173];
-          iter173.write(output);
+      for (let iter182 in this.writes) {
+        if (this.writes.hasOwnProperty(iter182)) {
+          iter182 = this.writes[iter182];
+          iter182.write(output);
         }
       }
       output.writeListEnd();
@@ -6152,10 +6294,22 @@ const HistoryPage = module.exports.HistoryPage = class {
     if (this.basis !== null && this.basis !== undefined) {
       output.writeFieldBegin('basis', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.basis.length);
-      for (let iter174 in this.basis) {
-        if (this.basis.hasOwnProperty(iter174)) {
-          iter174 = this.basis[iter174];
-          iter174.write(output);
+      for (let iter183 in this.basis) {
+        if (this.basis.hasOwnProperty(iter183)) {
+          iter183 = this.basis[iter183];
+          iter183.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.gaps !== null && this.gaps !== undefined) {
+      output.writeFieldBegin('gaps', Thrift.Type.LIST, 5);
+      output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
+      for (let iter184 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter184)) {
+          iter184 = this.gaps[iter184];
+          iter184.write(output);
         }
       }
       output.writeListEnd();
@@ -6273,13 +6427,13 @@ const ConflictCursor = module.exports.ConflictCursor = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3176 = input.readListBegin();
-          const _size175 = _rtmp3176.size || 0;
-          for (let _i177 = 0; _i177 < _size175; ++_i177) {
-            let elem178 = null;
-            elem178 = new ttypes.VectorEntry();
-            elem178.read(input);
-            this.told.push(elem178);
+          const _rtmp3186 = input.readListBegin();
+          const _size185 = _rtmp3186.size || 0;
+          for (let _i187 = 0; _i187 < _size185; ++_i187) {
+            let elem188 = null;
+            elem188 = new ttypes.VectorEntry();
+            elem188.read(input);
+            this.told.push(elem188);
           }
           input.readListEnd();
         } else {
@@ -6289,13 +6443,13 @@ const ConflictCursor = module.exports.ConflictCursor = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3180 = input.readListBegin();
-          const _size179 = _rtmp3180.size || 0;
-          for (let _i181 = 0; _i181 < _size179; ++_i181) {
-            let elem182 = null;
-            elem182 = new ttypes.VectorEntry();
-            elem182.read(input);
-            this.target.push(elem182);
+          const _rtmp3190 = input.readListBegin();
+          const _size189 = _rtmp3190.size || 0;
+          for (let _i191 = 0; _i191 < _size189; ++_i191) {
+            let elem192 = null;
+            elem192 = new ttypes.VectorEntry();
+            elem192.read(input);
+            this.target.push(elem192);
           }
           input.readListEnd();
         } else {
@@ -6331,10 +6485,10 @@ const ConflictCursor = module.exports.ConflictCursor = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.told.length);
-      for (let iter183 in this.told) {
-        if (this.told.hasOwnProperty(iter183)) {
-          iter183 = this.told[iter183];
-          iter183.write(output);
+      for (let iter193 in this.told) {
+        if (this.told.hasOwnProperty(iter193)) {
+          iter193 = this.told[iter193];
+          iter193.write(output);
         }
       }
       output.writeListEnd();
@@ -6343,10 +6497,10 @@ const ConflictCursor = module.exports.ConflictCursor = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter184 in this.target) {
-        if (this.target.hasOwnProperty(iter184)) {
-          iter184 = this.target[iter184];
-          iter184.write(output);
+      for (let iter194 in this.target) {
+        if (this.target.hasOwnProperty(iter194)) {
+          iter194 = this.target[iter194];
+          iter194.write(output);
         }
       }
       output.writeListEnd();
@@ -6550,13 +6704,13 @@ const ConflictsRequest = module.exports.ConflictsRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp3186 = input.readListBegin();
-          const _size185 = _rtmp3186.size || 0;
-          for (let _i187 = 0; _i187 < _size185; ++_i187) {
-            let elem188 = null;
-            elem188 = new ttypes.VectorEntry();
-            elem188.read(input);
-            this.needs.push(elem188);
+          const _rtmp3196 = input.readListBegin();
+          const _size195 = _rtmp3196.size || 0;
+          for (let _i197 = 0; _i197 < _size195; ++_i197) {
+            let elem198 = null;
+            elem198 = new ttypes.VectorEntry();
+            elem198.read(input);
+            this.needs.push(elem198);
           }
           input.readListEnd();
         } else {
@@ -6594,10 +6748,10 @@ const ConflictsRequest = module.exports.ConflictsRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter189 in this.needs) {
-        if (this.needs.hasOwnProperty(iter189)) {
-          iter189 = this.needs[iter189];
-          iter189.write(output);
+      for (let iter199 in this.needs) {
+        if (this.needs.hasOwnProperty(iter199)) {
+          iter199 = this.needs[iter199];
+          iter199.write(output);
         }
       }
       output.writeListEnd();
@@ -6731,13 +6885,13 @@ const Conflict = module.exports.Conflict = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.causes = [];
-          const _rtmp3191 = input.readListBegin();
-          const _size190 = _rtmp3191.size || 0;
-          for (let _i192 = 0; _i192 < _size190; ++_i192) {
-            let elem193 = null;
-            elem193 = new ttypes.AcceptStamp();
-            elem193.read(input);
-            this.causes.push(elem193);
+          const _rtmp3201 = input.readListBegin();
+          const _size200 = _rtmp3201.size || 0;
+          for (let _i202 = 0; _i202 < _size200; ++_i202) {
+            let elem203 = null;
+            elem203 = new ttypes.AcceptStamp();
+            elem203.read(input);
+            this.causes.push(elem203);
           }
           input.readListEnd();
         } else {
@@ -6747,12 +6901,12 @@ const Conflict = module.exports.Conflict = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.fields = [];
-          const _rtmp3195 = input.readListBegin();
-          const _size194 = _rtmp3195.size || 0;
-          for (let _i196 = 0; _i196 < _size194; ++_i196) {
-            let elem197 = null;
-            elem197 = input.readString();
-            this.fields.push(elem197);
+          const _rtmp3205 = input.readListBegin();
+          const _size204 = _rtmp3205.size || 0;
+          for (let _i206 = 0; _i206 < _size204; ++_i206) {
+            let elem207 = null;
+            elem207 = input.readString();
+            this.fields.push(elem207);
           }
           input.readListEnd();
         } else {
@@ -6808,10 +6962,10 @@ const Conflict = module.exports.Conflict = class {
     if (this.causes !== null && this.causes !== undefined) {
       output.writeFieldBegin('causes', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.causes.length);
-      for (let iter198 in this.causes) {
-        if (this.causes.hasOwnProperty(iter198)) {
-          iter198 = this.causes[iter198];
-          iter198.write(output);
+      for (let iter208 in this.causes) {
+        if (this.causes.hasOwnProperty(iter208)) {
+          iter208 = this.causes[iter208];
+          iter208.write(output);
         }
       }
       output.writeListEnd();
@@ -6820,10 +6974,10 @@ const Conflict = module.exports.Conflict = class {
     if (this.fields !== null && this.fields !== undefined) {
       output.writeFieldBegin('fields', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRING, this.fields.length);
-      for (let iter199 in this.fields) {
-        if (this.fields.hasOwnProperty(iter199)) {
-          iter199 = this.fields[iter199];
-          output.writeString(iter199);
+      for (let iter209 in this.fields) {
+        if (this.fields.hasOwnProperty(iter209)) {
+          iter209 = this.fields[iter209];
+          output.writeString(iter209);
         }
       }
       output.writeListEnd();
@@ -6841,6 +6995,7 @@ const Conflicts = module.exports.Conflicts = class {
     this.cursor = null;
     this.more = null;
     this.total = null;
+    this.gaps = null;
     if (args) {
       if (args.conflicts !== undefined && args.conflicts !== null) {
         this.conflicts = Thrift.copyList(args.conflicts, [ttypes.Conflict]);
@@ -6860,6 +7015,9 @@ const Conflicts = module.exports.Conflicts = class {
       if (args.total !== undefined && args.total !== null) {
         this.total = args.total;
       }
+      if (args.gaps !== undefined && args.gaps !== null) {
+        this.gaps = Thrift.copyList(args.gaps, [ttypes.Gap]);
+      }
     }
   }
 
@@ -6876,13 +7034,13 @@ const Conflicts = module.exports.Conflicts = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.conflicts = [];
-          const _rtmp3201 = input.readListBegin();
-          const _size200 = _rtmp3201.size || 0;
-          for (let _i202 = 0; _i202 < _size200; ++_i202) {
-            let elem203 = null;
-            elem203 = new ttypes.Conflict();
-            elem203.read(input);
-            this.conflicts.push(elem203);
+          const _rtmp3211 = input.readListBegin();
+          const _size210 = _rtmp3211.size || 0;
+          for (let _i212 = 0; _i212 < _size210; ++_i212) {
+            let elem213 = null;
+            elem213 = new ttypes.Conflict();
+            elem213.read(input);
+            this.conflicts.push(elem213);
           }
           input.readListEnd();
         } else {
@@ -6911,6 +7069,22 @@ const Conflicts = module.exports.Conflicts = class {
           input.skip(ftype);
         }
         break;
+        case 5:
+        if (ftype == Thrift.Type.LIST) {
+          this.gaps = [];
+          const _rtmp3215 = input.readListBegin();
+          const _size214 = _rtmp3215.size || 0;
+          for (let _i216 = 0; _i216 < _size214; ++_i216) {
+            let elem217 = null;
+            elem217 = new ttypes.Gap();
+            elem217.read(input);
+            this.gaps.push(elem217);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -6925,10 +7099,10 @@ const Conflicts = module.exports.Conflicts = class {
     if (this.conflicts !== null && this.conflicts !== undefined) {
       output.writeFieldBegin('conflicts', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.conflicts.length);
-      for (let iter204 in this.conflicts) {
-        if (this.conflicts.hasOwnProperty(iter204)) {
-          iter204 = this.conflicts[iter204];
-          iter204.write(output);
+      for (let iter218 in this.conflicts) {
+        if (this.conflicts.hasOwnProperty(iter218)) {
+          iter218 = this.conflicts[iter218];
+          iter218.write(output);
         }
       }
       output.writeListEnd();
@@ -6947,6 +7121,18 @@ const Conflicts = module.exports.Conflicts = class {
     if (this.total !== null && this.total !== undefined) {
       output.writeFieldBegin('total', Thrift.Type.I32, 4);
       output.writeI32(this.total);
+      output.writeFieldEnd();
+    }
+    if (this.gaps !== null && this.gaps !== undefined) {
+      output.writeFieldBegin('gaps', Thrift.Type.LIST, 5);
+      output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
+      for (let iter219 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter219)) {
+          iter219 = this.gaps[iter219];
+          iter219.write(output);
+        }
+      }
+      output.writeListEnd();
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -7712,13 +7898,13 @@ const MissingAttachmentsReply = module.exports.MissingAttachmentsReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp3206 = input.readListBegin();
-          const _size205 = _rtmp3206.size || 0;
-          for (let _i207 = 0; _i207 < _size205; ++_i207) {
-            let elem208 = null;
-            elem208 = new ttypes.AttachmentName();
-            elem208.read(input);
-            this.missing.push(elem208);
+          const _rtmp3221 = input.readListBegin();
+          const _size220 = _rtmp3221.size || 0;
+          for (let _i222 = 0; _i222 < _size220; ++_i222) {
+            let elem223 = null;
+            elem223 = new ttypes.AttachmentName();
+            elem223.read(input);
+            this.missing.push(elem223);
           }
           input.readListEnd();
         } else {
@@ -7742,10 +7928,10 @@ const MissingAttachmentsReply = module.exports.MissingAttachmentsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter209 in this.missing) {
-        if (this.missing.hasOwnProperty(iter209)) {
-          iter209 = this.missing[iter209];
-          iter209.write(output);
+      for (let iter224 in this.missing) {
+        if (this.missing.hasOwnProperty(iter224)) {
+          iter224 = this.missing[iter224];
+          iter224.write(output);
         }
       }
       output.writeListEnd();
@@ -7851,13 +8037,13 @@ const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp3211 = input.readListBegin();
-          const _size210 = _rtmp3211.size || 0;
-          for (let _i212 = 0; _i212 < _size210; ++_i212) {
-            let elem213 = null;
-            elem213 = new ttypes.AttachmentName();
-            elem213.read(input);
-            this.missing.push(elem213);
+          const _rtmp3226 = input.readListBegin();
+          const _size225 = _rtmp3226.size || 0;
+          for (let _i227 = 0; _i227 < _size225; ++_i227) {
+            let elem228 = null;
+            elem228 = new ttypes.AttachmentName();
+            elem228.read(input);
+            this.missing.push(elem228);
           }
           input.readListEnd();
         } else {
@@ -7890,10 +8076,10 @@ const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter214 in this.missing) {
-        if (this.missing.hasOwnProperty(iter214)) {
-          iter214 = this.missing[iter214];
-          iter214.write(output);
+      for (let iter229 in this.missing) {
+        if (this.missing.hasOwnProperty(iter229)) {
+          iter229 = this.missing[iter229];
+          iter229.write(output);
         }
       }
       output.writeListEnd();
@@ -8107,13 +8293,13 @@ const Resume = module.exports.Resume = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.received = [];
-          const _rtmp3216 = input.readListBegin();
-          const _size215 = _rtmp3216.size || 0;
-          for (let _i217 = 0; _i217 < _size215; ++_i217) {
-            let elem218 = null;
-            elem218 = new ttypes.VectorEntry();
-            elem218.read(input);
-            this.received.push(elem218);
+          const _rtmp3231 = input.readListBegin();
+          const _size230 = _rtmp3231.size || 0;
+          for (let _i232 = 0; _i232 < _size230; ++_i232) {
+            let elem233 = null;
+            elem233 = new ttypes.VectorEntry();
+            elem233.read(input);
+            this.received.push(elem233);
           }
           input.readListEnd();
         } else {
@@ -8123,13 +8309,13 @@ const Resume = module.exports.Resume = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3220 = input.readListBegin();
-          const _size219 = _rtmp3220.size || 0;
-          for (let _i221 = 0; _i221 < _size219; ++_i221) {
-            let elem222 = null;
-            elem222 = new ttypes.VectorEntry();
-            elem222.read(input);
-            this.target.push(elem222);
+          const _rtmp3235 = input.readListBegin();
+          const _size234 = _rtmp3235.size || 0;
+          for (let _i236 = 0; _i236 < _size234; ++_i236) {
+            let elem237 = null;
+            elem237 = new ttypes.VectorEntry();
+            elem237.read(input);
+            this.target.push(elem237);
           }
           input.readListEnd();
         } else {
@@ -8150,10 +8336,10 @@ const Resume = module.exports.Resume = class {
     if (this.received !== null && this.received !== undefined) {
       output.writeFieldBegin('received', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.received.length);
-      for (let iter223 in this.received) {
-        if (this.received.hasOwnProperty(iter223)) {
-          iter223 = this.received[iter223];
-          iter223.write(output);
+      for (let iter238 in this.received) {
+        if (this.received.hasOwnProperty(iter238)) {
+          iter238 = this.received[iter238];
+          iter238.write(output);
         }
       }
       output.writeListEnd();
@@ -8162,10 +8348,10 @@ const Resume = module.exports.Resume = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter224 in this.target) {
-        if (this.target.hasOwnProperty(iter224)) {
-          iter224 = this.target[iter224];
-          iter224.write(output);
+      for (let iter239 in this.target) {
+        if (this.target.hasOwnProperty(iter239)) {
+          iter239 = this.target[iter239];
+          iter239.write(output);
         }
       }
       output.writeListEnd();
@@ -8449,13 +8635,13 @@ const PullRequest = module.exports.PullRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3226 = input.readListBegin();
-          const _size225 = _rtmp3226.size || 0;
-          for (let _i227 = 0; _i227 < _size225; ++_i227) {
-            let elem228 = null;
-            elem228 = new ttypes.VectorEntry();
-            elem228.read(input);
-            this.seen.push(elem228);
+          const _rtmp3241 = input.readListBegin();
+          const _size240 = _rtmp3241.size || 0;
+          for (let _i242 = 0; _i242 < _size240; ++_i242) {
+            let elem243 = null;
+            elem243 = new ttypes.VectorEntry();
+            elem243.read(input);
+            this.seen.push(elem243);
           }
           input.readListEnd();
         } else {
@@ -8599,10 +8785,10 @@ const PullRequest = module.exports.PullRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter229 in this.seen) {
-        if (this.seen.hasOwnProperty(iter229)) {
-          iter229 = this.seen[iter229];
-          iter229.write(output);
+      for (let iter244 in this.seen) {
+        if (this.seen.hasOwnProperty(iter244)) {
+          iter244 = this.seen[iter244];
+          iter244.write(output);
         }
       }
       output.writeListEnd();
@@ -9007,13 +9193,13 @@ const StorePage = module.exports.StorePage = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.vector = [];
-          const _rtmp3231 = input.readListBegin();
-          const _size230 = _rtmp3231.size || 0;
-          for (let _i232 = 0; _i232 < _size230; ++_i232) {
-            let elem233 = null;
-            elem233 = new ttypes.VectorEntry();
-            elem233.read(input);
-            this.vector.push(elem233);
+          const _rtmp3246 = input.readListBegin();
+          const _size245 = _rtmp3246.size || 0;
+          for (let _i247 = 0; _i247 < _size245; ++_i247) {
+            let elem248 = null;
+            elem248 = new ttypes.VectorEntry();
+            elem248.read(input);
+            this.vector.push(elem248);
           }
           input.readListEnd();
         } else {
@@ -9045,13 +9231,13 @@ const StorePage = module.exports.StorePage = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.forgotten = [];
-          const _rtmp3235 = input.readListBegin();
-          const _size234 = _rtmp3235.size || 0;
-          for (let _i236 = 0; _i236 < _size234; ++_i236) {
-            let elem237 = null;
-            elem237 = new ttypes.VectorEntry();
-            elem237.read(input);
-            this.forgotten.push(elem237);
+          const _rtmp3250 = input.readListBegin();
+          const _size249 = _rtmp3250.size || 0;
+          for (let _i251 = 0; _i251 < _size249; ++_i251) {
+            let elem252 = null;
+            elem252 = new ttypes.VectorEntry();
+            elem252.read(input);
+            this.forgotten.push(elem252);
           }
           input.readListEnd();
         } else {
@@ -9061,13 +9247,13 @@ const StorePage = module.exports.StorePage = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.lost = [];
-          const _rtmp3239 = input.readListBegin();
-          const _size238 = _rtmp3239.size || 0;
-          for (let _i240 = 0; _i240 < _size238; ++_i240) {
-            let elem241 = null;
-            elem241 = new ttypes.Conflict();
-            elem241.read(input);
-            this.lost.push(elem241);
+          const _rtmp3254 = input.readListBegin();
+          const _size253 = _rtmp3254.size || 0;
+          for (let _i255 = 0; _i255 < _size253; ++_i255) {
+            let elem256 = null;
+            elem256 = new ttypes.Conflict();
+            elem256.read(input);
+            this.lost.push(elem256);
           }
           input.readListEnd();
         } else {
@@ -9077,13 +9263,13 @@ const StorePage = module.exports.StorePage = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.merged = [];
-          const _rtmp3243 = input.readListBegin();
-          const _size242 = _rtmp3243.size || 0;
-          for (let _i244 = 0; _i244 < _size242; ++_i244) {
-            let elem245 = null;
-            elem245 = new ttypes.VectorEntry();
-            elem245.read(input);
-            this.merged.push(elem245);
+          const _rtmp3258 = input.readListBegin();
+          const _size257 = _rtmp3258.size || 0;
+          for (let _i259 = 0; _i259 < _size257; ++_i259) {
+            let elem260 = null;
+            elem260 = new ttypes.VectorEntry();
+            elem260.read(input);
+            this.merged.push(elem260);
           }
           input.readListEnd();
         } else {
@@ -9109,10 +9295,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.vector !== null && this.vector !== undefined) {
       output.writeFieldBegin('vector', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.vector.length);
-      for (let iter246 in this.vector) {
-        if (this.vector.hasOwnProperty(iter246)) {
-          iter246 = this.vector[iter246];
-          iter246.write(output);
+      for (let iter261 in this.vector) {
+        if (this.vector.hasOwnProperty(iter261)) {
+          iter261 = this.vector[iter261];
+          iter261.write(output);
         }
       }
       output.writeListEnd();
@@ -9136,10 +9322,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.forgotten !== null && this.forgotten !== undefined) {
       output.writeFieldBegin('forgotten', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.forgotten.length);
-      for (let iter247 in this.forgotten) {
-        if (this.forgotten.hasOwnProperty(iter247)) {
-          iter247 = this.forgotten[iter247];
-          iter247.write(output);
+      for (let iter262 in this.forgotten) {
+        if (this.forgotten.hasOwnProperty(iter262)) {
+          iter262 = this.forgotten[iter262];
+          iter262.write(output);
         }
       }
       output.writeListEnd();
@@ -9148,10 +9334,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.lost !== null && this.lost !== undefined) {
       output.writeFieldBegin('lost', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.lost.length);
-      for (let iter248 in this.lost) {
-        if (this.lost.hasOwnProperty(iter248)) {
-          iter248 = this.lost[iter248];
-          iter248.write(output);
+      for (let iter263 in this.lost) {
+        if (this.lost.hasOwnProperty(iter263)) {
+          iter263 = this.lost[iter263];
+          iter263.write(output);
         }
       }
       output.writeListEnd();
@@ -9160,10 +9346,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.merged !== null && this.merged !== undefined) {
       output.writeFieldBegin('merged', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.merged.length);
-      for (let iter249 in this.merged) {
-        if (this.merged.hasOwnProperty(iter249)) {
-          iter249 = this.merged[iter249];
-          iter249.write(output);
+      for (let iter264 in this.merged) {
+        if (this.merged.hasOwnProperty(iter264)) {
+          iter264 = this.merged[iter264];
+          iter264.write(output);
         }
       }
       output.writeListEnd();
@@ -9490,13 +9676,13 @@ const Restamping = module.exports.Restamping = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.runs = [];
-          const _rtmp3251 = input.readListBegin();
-          const _size250 = _rtmp3251.size || 0;
-          for (let _i252 = 0; _i252 < _size250; ++_i252) {
-            let elem253 = null;
-            elem253 = new ttypes.RestampedRun();
-            elem253.read(input);
-            this.runs.push(elem253);
+          const _rtmp3266 = input.readListBegin();
+          const _size265 = _rtmp3266.size || 0;
+          for (let _i267 = 0; _i267 < _size265; ++_i267) {
+            let elem268 = null;
+            elem268 = new ttypes.RestampedRun();
+            elem268.read(input);
+            this.runs.push(elem268);
           }
           input.readListEnd();
         } else {
@@ -9506,13 +9692,13 @@ const Restamping = module.exports.Restamping = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.shifts = [];
-          const _rtmp3255 = input.readListBegin();
-          const _size254 = _rtmp3255.size || 0;
-          for (let _i256 = 0; _i256 < _size254; ++_i256) {
-            let elem257 = null;
-            elem257 = new ttypes.RangeShift();
-            elem257.read(input);
-            this.shifts.push(elem257);
+          const _rtmp3270 = input.readListBegin();
+          const _size269 = _rtmp3270.size || 0;
+          for (let _i271 = 0; _i271 < _size269; ++_i271) {
+            let elem272 = null;
+            elem272 = new ttypes.RangeShift();
+            elem272.read(input);
+            this.shifts.push(elem272);
           }
           input.readListEnd();
         } else {
@@ -9543,10 +9729,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.runs !== null && this.runs !== undefined) {
       output.writeFieldBegin('runs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.runs.length);
-      for (let iter258 in this.runs) {
-        if (this.runs.hasOwnProperty(iter258)) {
-          iter258 = this.runs[iter258];
-          iter258.write(output);
+      for (let iter273 in this.runs) {
+        if (this.runs.hasOwnProperty(iter273)) {
+          iter273 = this.runs[iter273];
+          iter273.write(output);
         }
       }
       output.writeListEnd();
@@ -9555,10 +9741,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.shifts !== null && this.shifts !== undefined) {
       output.writeFieldBegin('shifts', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.shifts.length);
-      for (let iter259 in this.shifts) {
-        if (this.shifts.hasOwnProperty(iter259)) {
-          iter259 = this.shifts[iter259];
-          iter259.write(output);
+      for (let iter274 in this.shifts) {
+        if (this.shifts.hasOwnProperty(iter274)) {
+          iter274 = this.shifts[iter274];
+          iter274.write(output);
         }
       }
       output.writeListEnd();
@@ -9981,128 +10167,6 @@ const Fork = module.exports.Fork = class {
     if (this.id !== null && this.id !== undefined) {
       output.writeFieldBegin('id', Thrift.Type.I64, 4);
       output.writeI64(this.id);
-      output.writeFieldEnd();
-    }
-    output.writeFieldStop();
-    output.writeStructEnd();
-    return;
-  }
-
-};
-const Gap = module.exports.Gap = class {
-  constructor(args) {
-    this.origin = null;
-    this.after = null;
-    this.upTo = null;
-    this.awaited = null;
-    if (args) {
-      if (args.origin !== undefined && args.origin !== null) {
-        this.origin = new ttypes.Origin(args.origin);
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field origin is unset!');
-      }
-      if (args.after !== undefined && args.after !== null) {
-        this.after = args.after;
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field after is unset!');
-      }
-      if (args.upTo !== undefined && args.upTo !== null) {
-        this.upTo = args.upTo;
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field upTo is unset!');
-      }
-      if (args.awaited !== undefined && args.awaited !== null) {
-        this.awaited = Thrift.copyList(args.awaited, [ttypes.VectorEntry]);
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field awaited is unset!');
-      }
-    }
-  }
-
-  read (input) {
-    input.readStructBegin();
-    while (true) {
-      const ret = input.readFieldBegin();
-      const ftype = ret.ftype;
-      const fid = ret.fid;
-      if (ftype == Thrift.Type.STOP) {
-        break;
-      }
-      switch (fid) {
-        case 1:
-        if (ftype == Thrift.Type.STRUCT) {
-          this.origin = new ttypes.Origin();
-          this.origin.read(input);
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 2:
-        if (ftype == Thrift.Type.I64) {
-          this.after = input.readI64();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 3:
-        if (ftype == Thrift.Type.I64) {
-          this.upTo = input.readI64();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 4:
-        if (ftype == Thrift.Type.LIST) {
-          this.awaited = [];
-          const _rtmp3261 = input.readListBegin();
-          const _size260 = _rtmp3261.size || 0;
-          for (let _i262 = 0; _i262 < _size260; ++_i262) {
-            let elem263 = null;
-            elem263 = new ttypes.VectorEntry();
-            elem263.read(input);
-            this.awaited.push(elem263);
-          }
-          input.readListEnd();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        default:
-          input.skip(ftype);
-      }
-      input.readFieldEnd();
-    }
-    input.readStructEnd();
-    return;
-  }
-
-  write (output) {
-    output.writeStructBegin('Gap');
-    if (this.origin !== null && this.origin !== undefined) {
-      output.writeFieldBegin('origin', Thrift.Type.STRUCT, 1);
-      this.origin.write(output);
-      output.writeFieldEnd();
-    }
-    if (this.after !== null && this.after !== undefined) {
-      output.writeFieldBegin('after', Thrift.Type.I64, 2);
-      output.writeI64(this.after);
-      output.writeFieldEnd();
-    }
-    if (this.upTo !== null && this.upTo !== undefined) {
-      output.writeFieldBegin('upTo', Thrift.Type.I64, 3);
-      output.writeI64(this.upTo);
-      output.writeFieldEnd();
-    }
-    if (this.awaited !== null && this.awaited !== undefined) {
-      output.writeFieldBegin('awaited', Thrift.Type.LIST, 4);
-      output.writeListBegin(Thrift.Type.STRUCT, this.awaited.length);
-      for (let iter264 in this.awaited) {
-        if (this.awaited.hasOwnProperty(iter264)) {
-          iter264 = this.awaited[iter264];
-          iter264.write(output);
-        }
-      }
-      output.writeListEnd();
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -10553,13 +10617,13 @@ const Report = module.exports.Report = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.attestations = [];
-          const _rtmp3266 = input.readListBegin();
-          const _size265 = _rtmp3266.size || 0;
-          for (let _i267 = 0; _i267 < _size265; ++_i267) {
-            let elem268 = null;
-            elem268 = new ttypes.Attestation();
-            elem268.read(input);
-            this.attestations.push(elem268);
+          const _rtmp3276 = input.readListBegin();
+          const _size275 = _rtmp3276.size || 0;
+          for (let _i277 = 0; _i277 < _size275; ++_i277) {
+            let elem278 = null;
+            elem278 = new ttypes.Attestation();
+            elem278.read(input);
+            this.attestations.push(elem278);
           }
           input.readListEnd();
         } else {
@@ -10569,13 +10633,13 @@ const Report = module.exports.Report = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3270 = input.readListBegin();
-          const _size269 = _rtmp3270.size || 0;
-          for (let _i271 = 0; _i271 < _size269; ++_i271) {
-            let elem272 = null;
-            elem272 = new ttypes.Origin();
-            elem272.read(input);
-            this.retired.push(elem272);
+          const _rtmp3280 = input.readListBegin();
+          const _size279 = _rtmp3280.size || 0;
+          for (let _i281 = 0; _i281 < _size279; ++_i281) {
+            let elem282 = null;
+            elem282 = new ttypes.Origin();
+            elem282.read(input);
+            this.retired.push(elem282);
           }
           input.readListEnd();
         } else {
@@ -10596,10 +10660,10 @@ const Report = module.exports.Report = class {
     if (this.attestations !== null && this.attestations !== undefined) {
       output.writeFieldBegin('attestations', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.attestations.length);
-      for (let iter273 in this.attestations) {
-        if (this.attestations.hasOwnProperty(iter273)) {
-          iter273 = this.attestations[iter273];
-          iter273.write(output);
+      for (let iter283 in this.attestations) {
+        if (this.attestations.hasOwnProperty(iter283)) {
+          iter283 = this.attestations[iter283];
+          iter283.write(output);
         }
       }
       output.writeListEnd();
@@ -10608,10 +10672,263 @@ const Report = module.exports.Report = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter274 in this.retired) {
-        if (this.retired.hasOwnProperty(iter274)) {
-          iter274 = this.retired[iter274];
-          iter274.write(output);
+      for (let iter284 in this.retired) {
+        if (this.retired.hasOwnProperty(iter284)) {
+          iter284 = this.retired[iter284];
+          iter284.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const Survey = module.exports.Survey = class {
+  constructor(args) {
+    this.id = null;
+    this.writes = null;
+    this.whole = null;
+    if (args) {
+      if (args.id !== undefined && args.id !== null) {
+        this.id = args.id;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field id is unset!');
+      }
+      if (args.writes !== undefined && args.writes !== null) {
+        this.writes = Thrift.copyList(args.writes, [ttypes.VectorEntry]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field writes is unset!');
+      }
+      if (args.whole !== undefined && args.whole !== null) {
+        this.whole = Thrift.copyList(args.whole, [ttypes.VectorEntry]);
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.id = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.LIST) {
+          this.writes = [];
+          const _rtmp3286 = input.readListBegin();
+          const _size285 = _rtmp3286.size || 0;
+          for (let _i287 = 0; _i287 < _size285; ++_i287) {
+            let elem288 = null;
+            elem288 = new ttypes.VectorEntry();
+            elem288.read(input);
+            this.writes.push(elem288);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.LIST) {
+          this.whole = [];
+          const _rtmp3290 = input.readListBegin();
+          const _size289 = _rtmp3290.size || 0;
+          for (let _i291 = 0; _i291 < _size289; ++_i291) {
+            let elem292 = null;
+            elem292 = new ttypes.VectorEntry();
+            elem292.read(input);
+            this.whole.push(elem292);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('Survey');
+    if (this.id !== null && this.id !== undefined) {
+      output.writeFieldBegin('id', Thrift.Type.I64, 1);
+      output.writeI64(this.id);
+      output.writeFieldEnd();
+    }
+    if (this.writes !== null && this.writes !== undefined) {
+      output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
+      output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
+      for (let iter293 in this.writes) {
+        if (this.writes.hasOwnProperty(iter293)) {
+          iter293 = this.writes[iter293];
+          iter293.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.whole !== null && this.whole !== undefined) {
+      output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
+      output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
+      for (let iter294 in this.whole) {
+        if (this.whole.hasOwnProperty(iter294)) {
+          iter294 = this.whole[iter294];
+          iter294.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const SurveyAnswer = module.exports.SurveyAnswer = class {
+  constructor(args) {
+    this.survey = null;
+    this.member = null;
+    this.holds = null;
+    this.beyond = null;
+    if (args) {
+      if (args.survey !== undefined && args.survey !== null) {
+        this.survey = args.survey;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field survey is unset!');
+      }
+      if (args.member !== undefined && args.member !== null) {
+        this.member = new ttypes.Origin(args.member);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field member is unset!');
+      }
+      if (args.holds !== undefined && args.holds !== null) {
+        this.holds = Thrift.copyList(args.holds, [ttypes.VectorEntry]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field holds is unset!');
+      }
+      if (args.beyond !== undefined && args.beyond !== null) {
+        this.beyond = Thrift.copyList(args.beyond, [ttypes.VectorEntry]);
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.survey = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.member = new ttypes.Origin();
+          this.member.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.LIST) {
+          this.holds = [];
+          const _rtmp3296 = input.readListBegin();
+          const _size295 = _rtmp3296.size || 0;
+          for (let _i297 = 0; _i297 < _size295; ++_i297) {
+            let elem298 = null;
+            elem298 = new ttypes.VectorEntry();
+            elem298.read(input);
+            this.holds.push(elem298);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.LIST) {
+          this.beyond = [];
+          const _rtmp3300 = input.readListBegin();
+          const _size299 = _rtmp3300.size || 0;
+          for (let _i301 = 0; _i301 < _size299; ++_i301) {
+            let elem302 = null;
+            elem302 = new ttypes.VectorEntry();
+            elem302.read(input);
+            this.beyond.push(elem302);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('SurveyAnswer');
+    if (this.survey !== null && this.survey !== undefined) {
+      output.writeFieldBegin('survey', Thrift.Type.I64, 1);
+      output.writeI64(this.survey);
+      output.writeFieldEnd();
+    }
+    if (this.member !== null && this.member !== undefined) {
+      output.writeFieldBegin('member', Thrift.Type.STRUCT, 2);
+      this.member.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.holds !== null && this.holds !== undefined) {
+      output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
+      output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
+      for (let iter303 in this.holds) {
+        if (this.holds.hasOwnProperty(iter303)) {
+          iter303 = this.holds[iter303];
+          iter303.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.beyond !== null && this.beyond !== undefined) {
+      output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
+      output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
+      for (let iter304 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter304)) {
+          iter304 = this.beyond[iter304];
+          iter304.write(output);
         }
       }
       output.writeListEnd();
@@ -10651,6 +10968,10 @@ const PullBatch = module.exports.PullBatch = class {
     this.restrictions = null;
     this.stranded = null;
     this.hasInspections = null;
+    this.target = null;
+    this.reachesTarget = null;
+    this.surveys = null;
+    this.surveyAnswers = null;
     if (args) {
       if (args.sender !== undefined && args.sender !== null) {
         this.sender = new ttypes.Origin(args.sender);
@@ -10742,6 +11063,18 @@ const PullBatch = module.exports.PullBatch = class {
       if (args.hasInspections !== undefined && args.hasInspections !== null) {
         this.hasInspections = args.hasInspections;
       }
+      if (args.target !== undefined && args.target !== null) {
+        this.target = Thrift.copyList(args.target, [ttypes.VectorEntry]);
+      }
+      if (args.reachesTarget !== undefined && args.reachesTarget !== null) {
+        this.reachesTarget = args.reachesTarget;
+      }
+      if (args.surveys !== undefined && args.surveys !== null) {
+        this.surveys = Thrift.copyList(args.surveys, [ttypes.Survey]);
+      }
+      if (args.surveyAnswers !== undefined && args.surveyAnswers !== null) {
+        this.surveyAnswers = Thrift.copyList(args.surveyAnswers, [ttypes.SurveyAnswer]);
+      }
     }
   }
 
@@ -10781,13 +11114,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3276 = input.readListBegin();
-          const _size275 = _rtmp3276.size || 0;
-          for (let _i277 = 0; _i277 < _size275; ++_i277) {
-            let elem278 = null;
-            elem278 = new ttypes.VectorEntry();
-            elem278.read(input);
-            this.seen.push(elem278);
+          const _rtmp3306 = input.readListBegin();
+          const _size305 = _rtmp3306.size || 0;
+          for (let _i307 = 0; _i307 < _size305; ++_i307) {
+            let elem308 = null;
+            elem308 = new ttypes.VectorEntry();
+            elem308.read(input);
+            this.seen.push(elem308);
           }
           input.readListEnd();
         } else {
@@ -10835,13 +11168,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3280 = input.readListBegin();
-          const _size279 = _rtmp3280.size || 0;
-          for (let _i281 = 0; _i281 < _size279; ++_i281) {
-            let elem282 = null;
-            elem282 = new ttypes.VectorEntry();
-            elem282.read(input);
-            this.replaced.push(elem282);
+          const _rtmp3310 = input.readListBegin();
+          const _size309 = _rtmp3310.size || 0;
+          for (let _i311 = 0; _i311 < _size309; ++_i311) {
+            let elem312 = null;
+            elem312 = new ttypes.VectorEntry();
+            elem312.read(input);
+            this.replaced.push(elem312);
           }
           input.readListEnd();
         } else {
@@ -10880,13 +11213,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3284 = input.readListBegin();
-          const _size283 = _rtmp3284.size || 0;
-          for (let _i285 = 0; _i285 < _size283; ++_i285) {
-            let elem286 = null;
-            elem286 = new ttypes.Correction();
-            elem286.read(input);
-            this.corrections.push(elem286);
+          const _rtmp3314 = input.readListBegin();
+          const _size313 = _rtmp3314.size || 0;
+          for (let _i315 = 0; _i315 < _size313; ++_i315) {
+            let elem316 = null;
+            elem316 = new ttypes.Correction();
+            elem316.read(input);
+            this.corrections.push(elem316);
           }
           input.readListEnd();
         } else {
@@ -10904,13 +11237,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3288 = input.readListBegin();
-          const _size287 = _rtmp3288.size || 0;
-          for (let _i289 = 0; _i289 < _size287; ++_i289) {
-            let elem290 = null;
-            elem290 = new ttypes.OriginStarts();
-            elem290.read(input);
-            this.starts.push(elem290);
+          const _rtmp3318 = input.readListBegin();
+          const _size317 = _rtmp3318.size || 0;
+          for (let _i319 = 0; _i319 < _size317; ++_i319) {
+            let elem320 = null;
+            elem320 = new ttypes.OriginStarts();
+            elem320.read(input);
+            this.starts.push(elem320);
           }
           input.readListEnd();
         } else {
@@ -10920,13 +11253,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 19:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3292 = input.readListBegin();
-          const _size291 = _rtmp3292.size || 0;
-          for (let _i293 = 0; _i293 < _size291; ++_i293) {
-            let elem294 = null;
-            elem294 = new ttypes.Fork();
-            elem294.read(input);
-            this.forks.push(elem294);
+          const _rtmp3322 = input.readListBegin();
+          const _size321 = _rtmp3322.size || 0;
+          for (let _i323 = 0; _i323 < _size321; ++_i323) {
+            let elem324 = null;
+            elem324 = new ttypes.Fork();
+            elem324.read(input);
+            this.forks.push(elem324);
           }
           input.readListEnd();
         } else {
@@ -10936,13 +11269,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 20:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3296 = input.readListBegin();
-          const _size295 = _rtmp3296.size || 0;
-          for (let _i297 = 0; _i297 < _size295; ++_i297) {
-            let elem298 = null;
-            elem298 = new ttypes.Gap();
-            elem298.read(input);
-            this.gaps.push(elem298);
+          const _rtmp3326 = input.readListBegin();
+          const _size325 = _rtmp3326.size || 0;
+          for (let _i327 = 0; _i327 < _size325; ++_i327) {
+            let elem328 = null;
+            elem328 = new ttypes.Gap();
+            elem328.read(input);
+            this.gaps.push(elem328);
           }
           input.readListEnd();
         } else {
@@ -10975,13 +11308,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 24:
         if (ftype == Thrift.Type.LIST) {
           this.recovered = [];
-          const _rtmp3300 = input.readListBegin();
-          const _size299 = _rtmp3300.size || 0;
-          for (let _i301 = 0; _i301 < _size299; ++_i301) {
-            let elem302 = null;
-            elem302 = new ttypes.RecoveredRuns();
-            elem302.read(input);
-            this.recovered.push(elem302);
+          const _rtmp3330 = input.readListBegin();
+          const _size329 = _rtmp3330.size || 0;
+          for (let _i331 = 0; _i331 < _size329; ++_i331) {
+            let elem332 = null;
+            elem332 = new ttypes.RecoveredRuns();
+            elem332.read(input);
+            this.recovered.push(elem332);
           }
           input.readListEnd();
         } else {
@@ -11006,6 +11339,61 @@ const PullBatch = module.exports.PullBatch = class {
         case 27:
         if (ftype == Thrift.Type.BOOL) {
           this.hasInspections = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 28:
+        if (ftype == Thrift.Type.LIST) {
+          this.target = [];
+          const _rtmp3334 = input.readListBegin();
+          const _size333 = _rtmp3334.size || 0;
+          for (let _i335 = 0; _i335 < _size333; ++_i335) {
+            let elem336 = null;
+            elem336 = new ttypes.VectorEntry();
+            elem336.read(input);
+            this.target.push(elem336);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 29:
+        if (ftype == Thrift.Type.BOOL) {
+          this.reachesTarget = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 30:
+        if (ftype == Thrift.Type.LIST) {
+          this.surveys = [];
+          const _rtmp3338 = input.readListBegin();
+          const _size337 = _rtmp3338.size || 0;
+          for (let _i339 = 0; _i339 < _size337; ++_i339) {
+            let elem340 = null;
+            elem340 = new ttypes.Survey();
+            elem340.read(input);
+            this.surveys.push(elem340);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 31:
+        if (ftype == Thrift.Type.LIST) {
+          this.surveyAnswers = [];
+          const _rtmp3342 = input.readListBegin();
+          const _size341 = _rtmp3342.size || 0;
+          for (let _i343 = 0; _i343 < _size341; ++_i343) {
+            let elem344 = null;
+            elem344 = new ttypes.SurveyAnswer();
+            elem344.read(input);
+            this.surveyAnswers.push(elem344);
+          }
+          input.readListEnd();
         } else {
           input.skip(ftype);
         }
@@ -11039,10 +11427,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter303 in this.seen) {
-        if (this.seen.hasOwnProperty(iter303)) {
-          iter303 = this.seen[iter303];
-          iter303.write(output);
+      for (let iter345 in this.seen) {
+        if (this.seen.hasOwnProperty(iter345)) {
+          iter345 = this.seen[iter345];
+          iter345.write(output);
         }
       }
       output.writeListEnd();
@@ -11076,10 +11464,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter304 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter304)) {
-          iter304 = this.replaced[iter304];
-          iter304.write(output);
+      for (let iter346 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter346)) {
+          iter346 = this.replaced[iter346];
+          iter346.write(output);
         }
       }
       output.writeListEnd();
@@ -11108,10 +11496,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter305 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter305)) {
-          iter305 = this.corrections[iter305];
-          iter305.write(output);
+      for (let iter347 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter347)) {
+          iter347 = this.corrections[iter347];
+          iter347.write(output);
         }
       }
       output.writeListEnd();
@@ -11125,10 +11513,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter306 in this.starts) {
-        if (this.starts.hasOwnProperty(iter306)) {
-          iter306 = this.starts[iter306];
-          iter306.write(output);
+      for (let iter348 in this.starts) {
+        if (this.starts.hasOwnProperty(iter348)) {
+          iter348 = this.starts[iter348];
+          iter348.write(output);
         }
       }
       output.writeListEnd();
@@ -11137,10 +11525,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 19);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter307 in this.forks) {
-        if (this.forks.hasOwnProperty(iter307)) {
-          iter307 = this.forks[iter307];
-          iter307.write(output);
+      for (let iter349 in this.forks) {
+        if (this.forks.hasOwnProperty(iter349)) {
+          iter349 = this.forks[iter349];
+          iter349.write(output);
         }
       }
       output.writeListEnd();
@@ -11149,10 +11537,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 20);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter308 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter308)) {
-          iter308 = this.gaps[iter308];
-          iter308.write(output);
+      for (let iter350 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter350)) {
+          iter350 = this.gaps[iter350];
+          iter350.write(output);
         }
       }
       output.writeListEnd();
@@ -11176,10 +11564,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.recovered !== null && this.recovered !== undefined) {
       output.writeFieldBegin('recovered', Thrift.Type.LIST, 24);
       output.writeListBegin(Thrift.Type.STRUCT, this.recovered.length);
-      for (let iter309 in this.recovered) {
-        if (this.recovered.hasOwnProperty(iter309)) {
-          iter309 = this.recovered[iter309];
-          iter309.write(output);
+      for (let iter351 in this.recovered) {
+        if (this.recovered.hasOwnProperty(iter351)) {
+          iter351 = this.recovered[iter351];
+          iter351.write(output);
         }
       }
       output.writeListEnd();
@@ -11198,6 +11586,47 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.hasInspections !== null && this.hasInspections !== undefined) {
       output.writeFieldBegin('hasInspections', Thrift.Type.BOOL, 27);
       output.writeBool(this.hasInspections);
+      output.writeFieldEnd();
+    }
+    if (this.target !== null && this.target !== undefined) {
+      output.writeFieldBegin('target', Thrift.Type.LIST, 28);
+      output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
+      for (let iter352 in this.target) {
+        if (this.target.hasOwnProperty(iter352)) {
+          iter352 = this.target[iter352];
+          iter352.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.reachesTarget !== null && this.reachesTarget !== undefined) {
+      output.writeFieldBegin('reachesTarget', Thrift.Type.BOOL, 29);
+      output.writeBool(this.reachesTarget);
+      output.writeFieldEnd();
+    }
+    if (this.surveys !== null && this.surveys !== undefined) {
+      output.writeFieldBegin('surveys', Thrift.Type.LIST, 30);
+      output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
+      for (let iter353 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter353)) {
+          iter353 = this.surveys[iter353];
+          iter353.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
+      output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 31);
+      output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
+      for (let iter354 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter354)) {
+          iter354 = this.surveyAnswers[iter354];
+          iter354.write(output);
+        }
+      }
+      output.writeListEnd();
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -11584,259 +12013,6 @@ const NextInspectionReply = module.exports.NextInspectionReply = class {
   }
 
 };
-const Survey = module.exports.Survey = class {
-  constructor(args) {
-    this.id = null;
-    this.writes = null;
-    this.whole = null;
-    if (args) {
-      if (args.id !== undefined && args.id !== null) {
-        this.id = args.id;
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field id is unset!');
-      }
-      if (args.writes !== undefined && args.writes !== null) {
-        this.writes = Thrift.copyList(args.writes, [ttypes.VectorEntry]);
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field writes is unset!');
-      }
-      if (args.whole !== undefined && args.whole !== null) {
-        this.whole = Thrift.copyList(args.whole, [ttypes.VectorEntry]);
-      }
-    }
-  }
-
-  read (input) {
-    input.readStructBegin();
-    while (true) {
-      const ret = input.readFieldBegin();
-      const ftype = ret.ftype;
-      const fid = ret.fid;
-      if (ftype == Thrift.Type.STOP) {
-        break;
-      }
-      switch (fid) {
-        case 1:
-        if (ftype == Thrift.Type.I64) {
-          this.id = input.readI64();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 2:
-        if (ftype == Thrift.Type.LIST) {
-          this.writes = [];
-          const _rtmp3311 = input.readListBegin();
-          const _size310 = _rtmp3311.size || 0;
-          for (let _i312 = 0; _i312 < _size310; ++_i312) {
-            let elem313 = null;
-            elem313 = new ttypes.VectorEntry();
-            elem313.read(input);
-            this.writes.push(elem313);
-          }
-          input.readListEnd();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 3:
-        if (ftype == Thrift.Type.LIST) {
-          this.whole = [];
-          const _rtmp3315 = input.readListBegin();
-          const _size314 = _rtmp3315.size || 0;
-          for (let _i316 = 0; _i316 < _size314; ++_i316) {
-            let elem317 = null;
-            elem317 = new ttypes.VectorEntry();
-            elem317.read(input);
-            this.whole.push(elem317);
-          }
-          input.readListEnd();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        default:
-          input.skip(ftype);
-      }
-      input.readFieldEnd();
-    }
-    input.readStructEnd();
-    return;
-  }
-
-  write (output) {
-    output.writeStructBegin('Survey');
-    if (this.id !== null && this.id !== undefined) {
-      output.writeFieldBegin('id', Thrift.Type.I64, 1);
-      output.writeI64(this.id);
-      output.writeFieldEnd();
-    }
-    if (this.writes !== null && this.writes !== undefined) {
-      output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
-      output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter318 in this.writes) {
-        if (this.writes.hasOwnProperty(iter318)) {
-          iter318 = this.writes[iter318];
-          iter318.write(output);
-        }
-      }
-      output.writeListEnd();
-      output.writeFieldEnd();
-    }
-    if (this.whole !== null && this.whole !== undefined) {
-      output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
-      output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter319 in this.whole) {
-        if (this.whole.hasOwnProperty(iter319)) {
-          iter319 = this.whole[iter319];
-          iter319.write(output);
-        }
-      }
-      output.writeListEnd();
-      output.writeFieldEnd();
-    }
-    output.writeFieldStop();
-    output.writeStructEnd();
-    return;
-  }
-
-};
-const SurveyAnswer = module.exports.SurveyAnswer = class {
-  constructor(args) {
-    this.survey = null;
-    this.member = null;
-    this.holds = null;
-    this.beyond = null;
-    if (args) {
-      if (args.survey !== undefined && args.survey !== null) {
-        this.survey = args.survey;
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field survey is unset!');
-      }
-      if (args.member !== undefined && args.member !== null) {
-        this.member = new ttypes.Origin(args.member);
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field member is unset!');
-      }
-      if (args.holds !== undefined && args.holds !== null) {
-        this.holds = Thrift.copyList(args.holds, [ttypes.VectorEntry]);
-      } else {
-        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field holds is unset!');
-      }
-      if (args.beyond !== undefined && args.beyond !== null) {
-        this.beyond = Thrift.copyList(args.beyond, [ttypes.VectorEntry]);
-      }
-    }
-  }
-
-  read (input) {
-    input.readStructBegin();
-    while (true) {
-      const ret = input.readFieldBegin();
-      const ftype = ret.ftype;
-      const fid = ret.fid;
-      if (ftype == Thrift.Type.STOP) {
-        break;
-      }
-      switch (fid) {
-        case 1:
-        if (ftype == Thrift.Type.I64) {
-          this.survey = input.readI64();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 2:
-        if (ftype == Thrift.Type.STRUCT) {
-          this.member = new ttypes.Origin();
-          this.member.read(input);
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 3:
-        if (ftype == Thrift.Type.LIST) {
-          this.holds = [];
-          const _rtmp3321 = input.readListBegin();
-          const _size320 = _rtmp3321.size || 0;
-          for (let _i322 = 0; _i322 < _size320; ++_i322) {
-            let elem323 = null;
-            elem323 = new ttypes.VectorEntry();
-            elem323.read(input);
-            this.holds.push(elem323);
-          }
-          input.readListEnd();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        case 4:
-        if (ftype == Thrift.Type.LIST) {
-          this.beyond = [];
-          const _rtmp3325 = input.readListBegin();
-          const _size324 = _rtmp3325.size || 0;
-          for (let _i326 = 0; _i326 < _size324; ++_i326) {
-            let elem327 = null;
-            elem327 = new ttypes.VectorEntry();
-            elem327.read(input);
-            this.beyond.push(elem327);
-          }
-          input.readListEnd();
-        } else {
-          input.skip(ftype);
-        }
-        break;
-        default:
-          input.skip(ftype);
-      }
-      input.readFieldEnd();
-    }
-    input.readStructEnd();
-    return;
-  }
-
-  write (output) {
-    output.writeStructBegin('SurveyAnswer');
-    if (this.survey !== null && this.survey !== undefined) {
-      output.writeFieldBegin('survey', Thrift.Type.I64, 1);
-      output.writeI64(this.survey);
-      output.writeFieldEnd();
-    }
-    if (this.member !== null && this.member !== undefined) {
-      output.writeFieldBegin('member', Thrift.Type.STRUCT, 2);
-      this.member.write(output);
-      output.writeFieldEnd();
-    }
-    if (this.holds !== null && this.holds !== undefined) {
-      output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
-      output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter328 in this.holds) {
-        if (this.holds.hasOwnProperty(iter328)) {
-          iter328 = this.holds[iter328];
-          iter328.write(output);
-        }
-      }
-      output.writeListEnd();
-      output.writeFieldEnd();
-    }
-    if (this.beyond !== null && this.beyond !== undefined) {
-      output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
-      output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter329 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter329)) {
-          iter329 = this.beyond[iter329];
-          iter329.write(output);
-        }
-      }
-      output.writeListEnd();
-      output.writeFieldEnd();
-    }
-    output.writeFieldStop();
-    output.writeStructEnd();
-    return;
-  }
-
-};
 const NewsRequest = module.exports.NewsRequest = class {
   constructor(args) {
     this.terms = null;
@@ -11919,13 +12095,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3331 = input.readListBegin();
-          const _size330 = _rtmp3331.size || 0;
-          for (let _i332 = 0; _i332 < _size330; ++_i332) {
-            let elem333 = null;
-            elem333 = new ttypes.VectorEntry();
-            elem333.read(input);
-            this.fresh.push(elem333);
+          const _rtmp3356 = input.readListBegin();
+          const _size355 = _rtmp3356.size || 0;
+          for (let _i357 = 0; _i357 < _size355; ++_i357) {
+            let elem358 = null;
+            elem358 = new ttypes.VectorEntry();
+            elem358.read(input);
+            this.fresh.push(elem358);
           }
           input.readListEnd();
         } else {
@@ -11935,12 +12111,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3335 = input.readListBegin();
-          const _size334 = _rtmp3335.size || 0;
-          for (let _i336 = 0; _i336 < _size334; ++_i336) {
-            let elem337 = null;
-            elem337 = input.readString();
-            this.told.push(elem337);
+          const _rtmp3360 = input.readListBegin();
+          const _size359 = _rtmp3360.size || 0;
+          for (let _i361 = 0; _i361 < _size359; ++_i361) {
+            let elem362 = null;
+            elem362 = input.readString();
+            this.told.push(elem362);
           }
           input.readListEnd();
         } else {
@@ -11950,13 +12126,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3339 = input.readListBegin();
-          const _size338 = _rtmp3339.size || 0;
-          for (let _i340 = 0; _i340 < _size338; ++_i340) {
-            let elem341 = null;
-            elem341 = new ttypes.Survey();
-            elem341.read(input);
-            this.surveys.push(elem341);
+          const _rtmp3364 = input.readListBegin();
+          const _size363 = _rtmp3364.size || 0;
+          for (let _i365 = 0; _i365 < _size363; ++_i365) {
+            let elem366 = null;
+            elem366 = new ttypes.Survey();
+            elem366.read(input);
+            this.surveys.push(elem366);
           }
           input.readListEnd();
         } else {
@@ -11966,13 +12142,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3343 = input.readListBegin();
-          const _size342 = _rtmp3343.size || 0;
-          for (let _i344 = 0; _i344 < _size342; ++_i344) {
-            let elem345 = null;
-            elem345 = new ttypes.SurveyAnswer();
-            elem345.read(input);
-            this.surveyAnswers.push(elem345);
+          const _rtmp3368 = input.readListBegin();
+          const _size367 = _rtmp3368.size || 0;
+          for (let _i369 = 0; _i369 < _size367; ++_i369) {
+            let elem370 = null;
+            elem370 = new ttypes.SurveyAnswer();
+            elem370.read(input);
+            this.surveyAnswers.push(elem370);
           }
           input.readListEnd();
         } else {
@@ -12015,10 +12191,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter346 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter346)) {
-          iter346 = this.fresh[iter346];
-          iter346.write(output);
+      for (let iter371 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter371)) {
+          iter371 = this.fresh[iter371];
+          iter371.write(output);
         }
       }
       output.writeListEnd();
@@ -12027,10 +12203,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter347 in this.told) {
-        if (this.told.hasOwnProperty(iter347)) {
-          iter347 = this.told[iter347];
-          output.writeString(iter347);
+      for (let iter372 in this.told) {
+        if (this.told.hasOwnProperty(iter372)) {
+          iter372 = this.told[iter372];
+          output.writeString(iter372);
         }
       }
       output.writeListEnd();
@@ -12039,10 +12215,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter348 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter348)) {
-          iter348 = this.surveys[iter348];
-          iter348.write(output);
+      for (let iter373 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter373)) {
+          iter373 = this.surveys[iter373];
+          iter373.write(output);
         }
       }
       output.writeListEnd();
@@ -12051,10 +12227,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter349 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter349)) {
-          iter349 = this.surveyAnswers[iter349];
-          iter349.write(output);
+      for (let iter374 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter374)) {
+          iter374 = this.surveyAnswers[iter374];
+          iter374.write(output);
         }
       }
       output.writeListEnd();
@@ -12721,12 +12897,12 @@ const Grants = module.exports.Grants = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.readKeys = [];
-          const _rtmp3351 = input.readListBegin();
-          const _size350 = _rtmp3351.size || 0;
-          for (let _i352 = 0; _i352 < _size350; ++_i352) {
-            let elem353 = null;
-            elem353 = input.readString();
-            this.readKeys.push(elem353);
+          const _rtmp3376 = input.readListBegin();
+          const _size375 = _rtmp3376.size || 0;
+          for (let _i377 = 0; _i377 < _size375; ++_i377) {
+            let elem378 = null;
+            elem378 = input.readString();
+            this.readKeys.push(elem378);
           }
           input.readListEnd();
         } else {
@@ -12736,12 +12912,12 @@ const Grants = module.exports.Grants = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writeKeys = [];
-          const _rtmp3355 = input.readListBegin();
-          const _size354 = _rtmp3355.size || 0;
-          for (let _i356 = 0; _i356 < _size354; ++_i356) {
-            let elem357 = null;
-            elem357 = input.readString();
-            this.writeKeys.push(elem357);
+          const _rtmp3380 = input.readListBegin();
+          const _size379 = _rtmp3380.size || 0;
+          for (let _i381 = 0; _i381 < _size379; ++_i381) {
+            let elem382 = null;
+            elem382 = input.readString();
+            this.writeKeys.push(elem382);
           }
           input.readListEnd();
         } else {
@@ -12751,12 +12927,12 @@ const Grants = module.exports.Grants = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.replicate = [];
-          const _rtmp3359 = input.readListBegin();
-          const _size358 = _rtmp3359.size || 0;
-          for (let _i360 = 0; _i360 < _size358; ++_i360) {
-            let elem361 = null;
-            elem361 = input.readString();
-            this.replicate.push(elem361);
+          const _rtmp3384 = input.readListBegin();
+          const _size383 = _rtmp3384.size || 0;
+          for (let _i385 = 0; _i385 < _size383; ++_i385) {
+            let elem386 = null;
+            elem386 = input.readString();
+            this.replicate.push(elem386);
           }
           input.readListEnd();
         } else {
@@ -12766,12 +12942,12 @@ const Grants = module.exports.Grants = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.admin = [];
-          const _rtmp3363 = input.readListBegin();
-          const _size362 = _rtmp3363.size || 0;
-          for (let _i364 = 0; _i364 < _size362; ++_i364) {
-            let elem365 = null;
-            elem365 = input.readString();
-            this.admin.push(elem365);
+          const _rtmp3388 = input.readListBegin();
+          const _size387 = _rtmp3388.size || 0;
+          for (let _i389 = 0; _i389 < _size387; ++_i389) {
+            let elem390 = null;
+            elem390 = input.readString();
+            this.admin.push(elem390);
           }
           input.readListEnd();
         } else {
@@ -12781,12 +12957,12 @@ const Grants = module.exports.Grants = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.readDatabases = [];
-          const _rtmp3367 = input.readListBegin();
-          const _size366 = _rtmp3367.size || 0;
-          for (let _i368 = 0; _i368 < _size366; ++_i368) {
-            let elem369 = null;
-            elem369 = input.readString();
-            this.readDatabases.push(elem369);
+          const _rtmp3392 = input.readListBegin();
+          const _size391 = _rtmp3392.size || 0;
+          for (let _i393 = 0; _i393 < _size391; ++_i393) {
+            let elem394 = null;
+            elem394 = input.readString();
+            this.readDatabases.push(elem394);
           }
           input.readListEnd();
         } else {
@@ -12796,12 +12972,12 @@ const Grants = module.exports.Grants = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.writeDatabases = [];
-          const _rtmp3371 = input.readListBegin();
-          const _size370 = _rtmp3371.size || 0;
-          for (let _i372 = 0; _i372 < _size370; ++_i372) {
-            let elem373 = null;
-            elem373 = input.readString();
-            this.writeDatabases.push(elem373);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = input.readString();
+            this.writeDatabases.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -12811,12 +12987,12 @@ const Grants = module.exports.Grants = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.readSubtrees = [];
-          const _rtmp3375 = input.readListBegin();
-          const _size374 = _rtmp3375.size || 0;
-          for (let _i376 = 0; _i376 < _size374; ++_i376) {
-            let elem377 = null;
-            elem377 = input.readString();
-            this.readSubtrees.push(elem377);
+          const _rtmp3400 = input.readListBegin();
+          const _size399 = _rtmp3400.size || 0;
+          for (let _i401 = 0; _i401 < _size399; ++_i401) {
+            let elem402 = null;
+            elem402 = input.readString();
+            this.readSubtrees.push(elem402);
           }
           input.readListEnd();
         } else {
@@ -12826,12 +13002,12 @@ const Grants = module.exports.Grants = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.writeSubtrees = [];
-          const _rtmp3379 = input.readListBegin();
-          const _size378 = _rtmp3379.size || 0;
-          for (let _i380 = 0; _i380 < _size378; ++_i380) {
-            let elem381 = null;
-            elem381 = input.readString();
-            this.writeSubtrees.push(elem381);
+          const _rtmp3404 = input.readListBegin();
+          const _size403 = _rtmp3404.size || 0;
+          for (let _i405 = 0; _i405 < _size403; ++_i405) {
+            let elem406 = null;
+            elem406 = input.readString();
+            this.writeSubtrees.push(elem406);
           }
           input.readListEnd();
         } else {
@@ -12852,10 +13028,10 @@ const Grants = module.exports.Grants = class {
     if (this.readKeys !== null && this.readKeys !== undefined) {
       output.writeFieldBegin('readKeys', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.readKeys.length);
-      for (let iter382 in this.readKeys) {
-        if (this.readKeys.hasOwnProperty(iter382)) {
-          iter382 = this.readKeys[iter382];
-          output.writeString(iter382);
+      for (let iter407 in this.readKeys) {
+        if (this.readKeys.hasOwnProperty(iter407)) {
+          iter407 = this.readKeys[iter407];
+          output.writeString(iter407);
         }
       }
       output.writeListEnd();
@@ -12864,10 +13040,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeKeys !== null && this.writeKeys !== undefined) {
       output.writeFieldBegin('writeKeys', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRING, this.writeKeys.length);
-      for (let iter383 in this.writeKeys) {
-        if (this.writeKeys.hasOwnProperty(iter383)) {
-          iter383 = this.writeKeys[iter383];
-          output.writeString(iter383);
+      for (let iter408 in this.writeKeys) {
+        if (this.writeKeys.hasOwnProperty(iter408)) {
+          iter408 = this.writeKeys[iter408];
+          output.writeString(iter408);
         }
       }
       output.writeListEnd();
@@ -12876,10 +13052,10 @@ const Grants = module.exports.Grants = class {
     if (this.replicate !== null && this.replicate !== undefined) {
       output.writeFieldBegin('replicate', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.replicate.length);
-      for (let iter384 in this.replicate) {
-        if (this.replicate.hasOwnProperty(iter384)) {
-          iter384 = this.replicate[iter384];
-          output.writeString(iter384);
+      for (let iter409 in this.replicate) {
+        if (this.replicate.hasOwnProperty(iter409)) {
+          iter409 = this.replicate[iter409];
+          output.writeString(iter409);
         }
       }
       output.writeListEnd();
@@ -12888,10 +13064,10 @@ const Grants = module.exports.Grants = class {
     if (this.admin !== null && this.admin !== undefined) {
       output.writeFieldBegin('admin', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRING, this.admin.length);
-      for (let iter385 in this.admin) {
-        if (this.admin.hasOwnProperty(iter385)) {
-          iter385 = this.admin[iter385];
-          output.writeString(iter385);
+      for (let iter410 in this.admin) {
+        if (this.admin.hasOwnProperty(iter410)) {
+          iter410 = this.admin[iter410];
+          output.writeString(iter410);
         }
       }
       output.writeListEnd();
@@ -12900,10 +13076,10 @@ const Grants = module.exports.Grants = class {
     if (this.readDatabases !== null && this.readDatabases !== undefined) {
       output.writeFieldBegin('readDatabases', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.readDatabases.length);
-      for (let iter386 in this.readDatabases) {
-        if (this.readDatabases.hasOwnProperty(iter386)) {
-          iter386 = this.readDatabases[iter386];
-          output.writeString(iter386);
+      for (let iter411 in this.readDatabases) {
+        if (this.readDatabases.hasOwnProperty(iter411)) {
+          iter411 = this.readDatabases[iter411];
+          output.writeString(iter411);
         }
       }
       output.writeListEnd();
@@ -12912,10 +13088,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeDatabases !== null && this.writeDatabases !== undefined) {
       output.writeFieldBegin('writeDatabases', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRING, this.writeDatabases.length);
-      for (let iter387 in this.writeDatabases) {
-        if (this.writeDatabases.hasOwnProperty(iter387)) {
-          iter387 = this.writeDatabases[iter387];
-          output.writeString(iter387);
+      for (let iter412 in this.writeDatabases) {
+        if (this.writeDatabases.hasOwnProperty(iter412)) {
+          iter412 = this.writeDatabases[iter412];
+          output.writeString(iter412);
         }
       }
       output.writeListEnd();
@@ -12924,10 +13100,10 @@ const Grants = module.exports.Grants = class {
     if (this.readSubtrees !== null && this.readSubtrees !== undefined) {
       output.writeFieldBegin('readSubtrees', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.readSubtrees.length);
-      for (let iter388 in this.readSubtrees) {
-        if (this.readSubtrees.hasOwnProperty(iter388)) {
-          iter388 = this.readSubtrees[iter388];
-          output.writeString(iter388);
+      for (let iter413 in this.readSubtrees) {
+        if (this.readSubtrees.hasOwnProperty(iter413)) {
+          iter413 = this.readSubtrees[iter413];
+          output.writeString(iter413);
         }
       }
       output.writeListEnd();
@@ -12936,10 +13112,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeSubtrees !== null && this.writeSubtrees !== undefined) {
       output.writeFieldBegin('writeSubtrees', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRING, this.writeSubtrees.length);
-      for (let iter389 in this.writeSubtrees) {
-        if (this.writeSubtrees.hasOwnProperty(iter389)) {
-          iter389 = this.writeSubtrees[iter389];
-          output.writeString(iter389);
+      for (let iter414 in this.writeSubtrees) {
+        if (this.writeSubtrees.hasOwnProperty(iter414)) {
+          iter414 = this.writeSubtrees[iter414];
+          output.writeString(iter414);
         }
       }
       output.writeListEnd();
@@ -13065,13 +13241,13 @@ const Clocks = module.exports.Clocks = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = new ttypes.PeerClock();
-            elem393.read(input);
-            this.peers.push(elem393);
+          const _rtmp3416 = input.readListBegin();
+          const _size415 = _rtmp3416.size || 0;
+          for (let _i417 = 0; _i417 < _size415; ++_i417) {
+            let elem418 = null;
+            elem418 = new ttypes.PeerClock();
+            elem418.read(input);
+            this.peers.push(elem418);
           }
           input.readListEnd();
         } else {
@@ -13102,10 +13278,10 @@ const Clocks = module.exports.Clocks = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.peers.length);
-      for (let iter394 in this.peers) {
-        if (this.peers.hasOwnProperty(iter394)) {
-          iter394 = this.peers[iter394];
-          iter394.write(output);
+      for (let iter419 in this.peers) {
+        if (this.peers.hasOwnProperty(iter419)) {
+          iter419 = this.peers[iter419];
+          iter419.write(output);
         }
       }
       output.writeListEnd();
@@ -13258,13 +13434,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3396 = input.readListBegin();
-          const _size395 = _rtmp3396.size || 0;
-          for (let _i397 = 0; _i397 < _size395; ++_i397) {
-            let elem398 = null;
-            elem398 = new ttypes.VectorEntry();
-            elem398.read(input);
-            this.seen.push(elem398);
+          const _rtmp3421 = input.readListBegin();
+          const _size420 = _rtmp3421.size || 0;
+          for (let _i422 = 0; _i422 < _size420; ++_i422) {
+            let elem423 = null;
+            elem423 = new ttypes.VectorEntry();
+            elem423.read(input);
+            this.seen.push(elem423);
           }
           input.readListEnd();
         } else {
@@ -13295,13 +13471,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3400 = input.readListBegin();
-          const _size399 = _rtmp3400.size || 0;
-          for (let _i401 = 0; _i401 < _size399; ++_i401) {
-            let elem402 = null;
-            elem402 = new ttypes.Origin();
-            elem402.read(input);
-            this.waitsFor.push(elem402);
+          const _rtmp3425 = input.readListBegin();
+          const _size424 = _rtmp3425.size || 0;
+          for (let _i426 = 0; _i426 < _size424; ++_i426) {
+            let elem427 = null;
+            elem427 = new ttypes.Origin();
+            elem427.read(input);
+            this.waitsFor.push(elem427);
           }
           input.readListEnd();
         } else {
@@ -13311,13 +13487,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3404 = input.readListBegin();
-          const _size403 = _rtmp3404.size || 0;
-          for (let _i405 = 0; _i405 < _size403; ++_i405) {
-            let elem406 = null;
-            elem406 = new ttypes.Origin();
-            elem406.read(input);
-            this.retired.push(elem406);
+          const _rtmp3429 = input.readListBegin();
+          const _size428 = _rtmp3429.size || 0;
+          for (let _i430 = 0; _i430 < _size428; ++_i430) {
+            let elem431 = null;
+            elem431 = new ttypes.Origin();
+            elem431.read(input);
+            this.retired.push(elem431);
           }
           input.readListEnd();
         } else {
@@ -13327,13 +13503,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3408 = input.readListBegin();
-          const _size407 = _rtmp3408.size || 0;
-          for (let _i409 = 0; _i409 < _size407; ++_i409) {
-            let elem410 = null;
-            elem410 = new ttypes.LinkStatus();
-            elem410.read(input);
-            this.links.push(elem410);
+          const _rtmp3433 = input.readListBegin();
+          const _size432 = _rtmp3433.size || 0;
+          for (let _i434 = 0; _i434 < _size432; ++_i434) {
+            let elem435 = null;
+            elem435 = new ttypes.LinkStatus();
+            elem435.read(input);
+            this.links.push(elem435);
           }
           input.readListEnd();
         } else {
@@ -13343,12 +13519,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3412 = input.readListBegin();
-          const _size411 = _rtmp3412.size || 0;
-          for (let _i413 = 0; _i413 < _size411; ++_i413) {
-            let elem414 = null;
-            elem414 = input.readString();
-            this.lacks.push(elem414);
+          const _rtmp3437 = input.readListBegin();
+          const _size436 = _rtmp3437.size || 0;
+          for (let _i438 = 0; _i438 < _size436; ++_i438) {
+            let elem439 = null;
+            elem439 = input.readString();
+            this.lacks.push(elem439);
           }
           input.readListEnd();
         } else {
@@ -13358,12 +13534,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3416 = input.readListBegin();
-          const _size415 = _rtmp3416.size || 0;
-          for (let _i417 = 0; _i417 < _size415; ++_i417) {
-            let elem418 = null;
-            elem418 = input.readString();
-            this.unmet.push(elem418);
+          const _rtmp3441 = input.readListBegin();
+          const _size440 = _rtmp3441.size || 0;
+          for (let _i442 = 0; _i442 < _size440; ++_i442) {
+            let elem443 = null;
+            elem443 = input.readString();
+            this.unmet.push(elem443);
           }
           input.readListEnd();
         } else {
@@ -13373,12 +13549,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3420 = input.readListBegin();
-          const _size419 = _rtmp3420.size || 0;
-          for (let _i421 = 0; _i421 < _size419; ++_i421) {
-            let elem422 = null;
-            elem422 = input.readString();
-            this.notices.push(elem422);
+          const _rtmp3445 = input.readListBegin();
+          const _size444 = _rtmp3445.size || 0;
+          for (let _i446 = 0; _i446 < _size444; ++_i446) {
+            let elem447 = null;
+            elem447 = input.readString();
+            this.notices.push(elem447);
           }
           input.readListEnd();
         } else {
@@ -13454,13 +13630,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.unclaimed = [];
-          const _rtmp3424 = input.readListBegin();
-          const _size423 = _rtmp3424.size || 0;
-          for (let _i425 = 0; _i425 < _size423; ++_i425) {
-            let elem426 = null;
-            elem426 = new ttypes.VectorEntry();
-            elem426.read(input);
-            this.unclaimed.push(elem426);
+          const _rtmp3449 = input.readListBegin();
+          const _size448 = _rtmp3449.size || 0;
+          for (let _i450 = 0; _i450 < _size448; ++_i450) {
+            let elem451 = null;
+            elem451 = new ttypes.VectorEntry();
+            elem451.read(input);
+            this.unclaimed.push(elem451);
           }
           input.readListEnd();
         } else {
@@ -13491,10 +13667,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter427 in this.seen) {
-        if (this.seen.hasOwnProperty(iter427)) {
-          iter427 = this.seen[iter427];
-          iter427.write(output);
+      for (let iter452 in this.seen) {
+        if (this.seen.hasOwnProperty(iter452)) {
+          iter452 = this.seen[iter452];
+          iter452.write(output);
         }
       }
       output.writeListEnd();
@@ -13518,10 +13694,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter428 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter428)) {
-          iter428 = this.waitsFor[iter428];
-          iter428.write(output);
+      for (let iter453 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter453)) {
+          iter453 = this.waitsFor[iter453];
+          iter453.write(output);
         }
       }
       output.writeListEnd();
@@ -13530,10 +13706,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter429 in this.retired) {
-        if (this.retired.hasOwnProperty(iter429)) {
-          iter429 = this.retired[iter429];
-          iter429.write(output);
+      for (let iter454 in this.retired) {
+        if (this.retired.hasOwnProperty(iter454)) {
+          iter454 = this.retired[iter454];
+          iter454.write(output);
         }
       }
       output.writeListEnd();
@@ -13542,10 +13718,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter430 in this.links) {
-        if (this.links.hasOwnProperty(iter430)) {
-          iter430 = this.links[iter430];
-          iter430.write(output);
+      for (let iter455 in this.links) {
+        if (this.links.hasOwnProperty(iter455)) {
+          iter455 = this.links[iter455];
+          iter455.write(output);
         }
       }
       output.writeListEnd();
@@ -13554,10 +13730,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter431 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter431)) {
-          iter431 = this.lacks[iter431];
-          output.writeString(iter431);
+      for (let iter456 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter456)) {
+          iter456 = this.lacks[iter456];
+          output.writeString(iter456);
         }
       }
       output.writeListEnd();
@@ -13566,10 +13742,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter432 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter432)) {
-          iter432 = this.unmet[iter432];
-          output.writeString(iter432);
+      for (let iter457 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter457)) {
+          iter457 = this.unmet[iter457];
+          output.writeString(iter457);
         }
       }
       output.writeListEnd();
@@ -13578,10 +13754,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter433 in this.notices) {
-        if (this.notices.hasOwnProperty(iter433)) {
-          iter433 = this.notices[iter433];
-          output.writeString(iter433);
+      for (let iter458 in this.notices) {
+        if (this.notices.hasOwnProperty(iter458)) {
+          iter458 = this.notices[iter458];
+          output.writeString(iter458);
         }
       }
       output.writeListEnd();
@@ -13635,10 +13811,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unclaimed !== null && this.unclaimed !== undefined) {
       output.writeFieldBegin('unclaimed', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.STRUCT, this.unclaimed.length);
-      for (let iter434 in this.unclaimed) {
-        if (this.unclaimed.hasOwnProperty(iter434)) {
-          iter434 = this.unclaimed[iter434];
-          iter434.write(output);
+      for (let iter459 in this.unclaimed) {
+        if (this.unclaimed.hasOwnProperty(iter459)) {
+          iter459 = this.unclaimed[iter459];
+          iter459.write(output);
         }
       }
       output.writeListEnd();
@@ -13693,12 +13869,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3436 = input.readListBegin();
-          const _size435 = _rtmp3436.size || 0;
-          for (let _i437 = 0; _i437 < _size435; ++_i437) {
-            let elem438 = null;
-            elem438 = input.readString();
-            this.peers.push(elem438);
+          const _rtmp3461 = input.readListBegin();
+          const _size460 = _rtmp3461.size || 0;
+          for (let _i462 = 0; _i462 < _size460; ++_i462) {
+            let elem463 = null;
+            elem463 = input.readString();
+            this.peers.push(elem463);
           }
           input.readListEnd();
         } else {
@@ -13747,10 +13923,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter439 in this.peers) {
-        if (this.peers.hasOwnProperty(iter439)) {
-          iter439 = this.peers[iter439];
-          output.writeString(iter439);
+      for (let iter464 in this.peers) {
+        if (this.peers.hasOwnProperty(iter464)) {
+          iter464 = this.peers[iter464];
+          output.writeString(iter464);
         }
       }
       output.writeListEnd();
@@ -13918,13 +14094,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3441 = input.readListBegin();
-          const _size440 = _rtmp3441.size || 0;
-          for (let _i442 = 0; _i442 < _size440; ++_i442) {
-            let elem443 = null;
-            elem443 = new ttypes.PullOutcome();
-            elem443.read(input);
-            this.outcomes.push(elem443);
+          const _rtmp3466 = input.readListBegin();
+          const _size465 = _rtmp3466.size || 0;
+          for (let _i467 = 0; _i467 < _size465; ++_i467) {
+            let elem468 = null;
+            elem468 = new ttypes.PullOutcome();
+            elem468.read(input);
+            this.outcomes.push(elem468);
           }
           input.readListEnd();
         } else {
@@ -13934,13 +14110,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3445 = input.readListBegin();
-          const _size444 = _rtmp3445.size || 0;
-          for (let _i446 = 0; _i446 < _size444; ++_i446) {
-            let elem447 = null;
-            elem447 = new ttypes.VectorEntry();
-            elem447.read(input);
-            this.seen.push(elem447);
+          const _rtmp3470 = input.readListBegin();
+          const _size469 = _rtmp3470.size || 0;
+          for (let _i471 = 0; _i471 < _size469; ++_i471) {
+            let elem472 = null;
+            elem472 = new ttypes.VectorEntry();
+            elem472.read(input);
+            this.seen.push(elem472);
           }
           input.readListEnd();
         } else {
@@ -13968,10 +14144,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter448 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter448)) {
-          iter448 = this.outcomes[iter448];
-          iter448.write(output);
+      for (let iter473 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter473)) {
+          iter473 = this.outcomes[iter473];
+          iter473.write(output);
         }
       }
       output.writeListEnd();
@@ -13980,10 +14156,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter449 in this.seen) {
-        if (this.seen.hasOwnProperty(iter449)) {
-          iter449 = this.seen[iter449];
-          iter449.write(output);
+      for (let iter474 in this.seen) {
+        if (this.seen.hasOwnProperty(iter474)) {
+          iter474 = this.seen[iter474];
+          iter474.write(output);
         }
       }
       output.writeListEnd();
@@ -14167,13 +14343,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3451 = input.readListBegin();
-          const _size450 = _rtmp3451.size || 0;
-          for (let _i452 = 0; _i452 < _size450; ++_i452) {
-            let elem453 = null;
-            elem453 = new ttypes.StoreEntry();
-            elem453.read(input);
-            this.entries.push(elem453);
+          const _rtmp3476 = input.readListBegin();
+          const _size475 = _rtmp3476.size || 0;
+          for (let _i477 = 0; _i477 < _size475; ++_i477) {
+            let elem478 = null;
+            elem478 = new ttypes.StoreEntry();
+            elem478.read(input);
+            this.entries.push(elem478);
           }
           input.readListEnd();
         } else {
@@ -14201,10 +14377,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter454 in this.entries) {
-        if (this.entries.hasOwnProperty(iter454)) {
-          iter454 = this.entries[iter454];
-          iter454.write(output);
+      for (let iter479 in this.entries) {
+        if (this.entries.hasOwnProperty(iter479)) {
+          iter479 = this.entries[iter479];
+          iter479.write(output);
         }
       }
       output.writeListEnd();
@@ -14509,13 +14685,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3456 = input.readListBegin();
-          const _size455 = _rtmp3456.size || 0;
-          for (let _i457 = 0; _i457 < _size455; ++_i457) {
-            let elem458 = null;
-            elem458 = new ttypes.LogEntry();
-            elem458.read(input);
-            this.entries.push(elem458);
+          const _rtmp3481 = input.readListBegin();
+          const _size480 = _rtmp3481.size || 0;
+          for (let _i482 = 0; _i482 < _size480; ++_i482) {
+            let elem483 = null;
+            elem483 = new ttypes.LogEntry();
+            elem483.read(input);
+            this.entries.push(elem483);
           }
           input.readListEnd();
         } else {
@@ -14543,10 +14719,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter459 in this.entries) {
-        if (this.entries.hasOwnProperty(iter459)) {
-          iter459 = this.entries[iter459];
-          iter459.write(output);
+      for (let iter484 in this.entries) {
+        if (this.entries.hasOwnProperty(iter484)) {
+          iter484 = this.entries[iter484];
+          iter484.write(output);
         }
       }
       output.writeListEnd();
@@ -14612,13 +14788,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3461 = input.readListBegin();
-          const _size460 = _rtmp3461.size || 0;
-          for (let _i462 = 0; _i462 < _size460; ++_i462) {
-            let elem463 = null;
-            elem463 = new ttypes.VectorEntry();
-            elem463.read(input);
-            this.since.push(elem463);
+          const _rtmp3486 = input.readListBegin();
+          const _size485 = _rtmp3486.size || 0;
+          for (let _i487 = 0; _i487 < _size485; ++_i487) {
+            let elem488 = null;
+            elem488 = new ttypes.VectorEntry();
+            elem488.read(input);
+            this.since.push(elem488);
           }
           input.readListEnd();
         } else {
@@ -14676,10 +14852,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter464 in this.since) {
-        if (this.since.hasOwnProperty(iter464)) {
-          iter464 = this.since[iter464];
-          iter464.write(output);
+      for (let iter489 in this.since) {
+        if (this.since.hasOwnProperty(iter489)) {
+          iter489 = this.since[iter489];
+          iter489.write(output);
         }
       }
       output.writeListEnd();
@@ -14850,13 +15026,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = new ttypes.VectorEntry();
-            elem468.read(input);
-            this.since.push(elem468);
+          const _rtmp3491 = input.readListBegin();
+          const _size490 = _rtmp3491.size || 0;
+          for (let _i492 = 0; _i492 < _size490; ++_i492) {
+            let elem493 = null;
+            elem493 = new ttypes.VectorEntry();
+            elem493.read(input);
+            this.since.push(elem493);
           }
           input.readListEnd();
         } else {
@@ -14866,13 +15042,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3470 = input.readListBegin();
-          const _size469 = _rtmp3470.size || 0;
-          for (let _i471 = 0; _i471 < _size469; ++_i471) {
-            let elem472 = null;
-            elem472 = new ttypes.VectorEntry();
-            elem472.read(input);
-            this.seen.push(elem472);
+          const _rtmp3495 = input.readListBegin();
+          const _size494 = _rtmp3495.size || 0;
+          for (let _i496 = 0; _i496 < _size494; ++_i496) {
+            let elem497 = null;
+            elem497 = new ttypes.VectorEntry();
+            elem497.read(input);
+            this.seen.push(elem497);
           }
           input.readListEnd();
         } else {
@@ -14910,10 +15086,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter473 in this.since) {
-        if (this.since.hasOwnProperty(iter473)) {
-          iter473 = this.since[iter473];
-          iter473.write(output);
+      for (let iter498 in this.since) {
+        if (this.since.hasOwnProperty(iter498)) {
+          iter498 = this.since[iter498];
+          iter498.write(output);
         }
       }
       output.writeListEnd();
@@ -14922,10 +15098,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter474 in this.seen) {
-        if (this.seen.hasOwnProperty(iter474)) {
-          iter474 = this.seen[iter474];
-          iter474.write(output);
+      for (let iter499 in this.seen) {
+        if (this.seen.hasOwnProperty(iter499)) {
+          iter499 = this.seen[iter499];
+          iter499.write(output);
         }
       }
       output.writeListEnd();
@@ -15156,13 +15332,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3476 = input.readListBegin();
-          const _size475 = _rtmp3476.size || 0;
-          for (let _i477 = 0; _i477 < _size475; ++_i477) {
-            let elem478 = null;
-            elem478 = new ttypes.VectorEntry();
-            elem478.read(input);
-            this.since.push(elem478);
+          const _rtmp3501 = input.readListBegin();
+          const _size500 = _rtmp3501.size || 0;
+          for (let _i502 = 0; _i502 < _size500; ++_i502) {
+            let elem503 = null;
+            elem503 = new ttypes.VectorEntry();
+            elem503.read(input);
+            this.since.push(elem503);
           }
           input.readListEnd();
         } else {
@@ -15200,10 +15376,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter479 in this.since) {
-        if (this.since.hasOwnProperty(iter479)) {
-          iter479 = this.since[iter479];
-          iter479.write(output);
+      for (let iter504 in this.since) {
+        if (this.since.hasOwnProperty(iter504)) {
+          iter504 = this.since[iter504];
+          iter504.write(output);
         }
       }
       output.writeListEnd();
@@ -15251,12 +15427,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3481 = input.readListBegin();
-          const _size480 = _rtmp3481.size || 0;
-          for (let _i482 = 0; _i482 < _size480; ++_i482) {
-            let elem483 = null;
-            elem483 = input.readBinary();
-            this.certificates.push(elem483);
+          const _rtmp3506 = input.readListBegin();
+          const _size505 = _rtmp3506.size || 0;
+          for (let _i507 = 0; _i507 < _size505; ++_i507) {
+            let elem508 = null;
+            elem508 = input.readBinary();
+            this.certificates.push(elem508);
           }
           input.readListEnd();
         } else {
@@ -15284,10 +15460,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter484 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter484)) {
-          iter484 = this.certificates[iter484];
-          output.writeBinary(iter484);
+      for (let iter509 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter509)) {
+          iter509 = this.certificates[iter509];
+          output.writeBinary(iter509);
         }
       }
       output.writeListEnd();
@@ -15591,13 +15767,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3486 = input.readListBegin();
-          const _size485 = _rtmp3486.size || 0;
-          for (let _i487 = 0; _i487 < _size485; ++_i487) {
-            let elem488 = null;
-            elem488 = new ttypes.VectorEntry();
-            elem488.read(input);
-            this.seen.push(elem488);
+          const _rtmp3511 = input.readListBegin();
+          const _size510 = _rtmp3511.size || 0;
+          for (let _i512 = 0; _i512 < _size510; ++_i512) {
+            let elem513 = null;
+            elem513 = new ttypes.VectorEntry();
+            elem513.read(input);
+            this.seen.push(elem513);
           }
           input.readListEnd();
         } else {
@@ -15630,13 +15806,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3490 = input.readListBegin();
-          const _size489 = _rtmp3490.size || 0;
-          for (let _i491 = 0; _i491 < _size489; ++_i491) {
-            let elem492 = null;
-            elem492 = new ttypes.VectorEntry();
-            elem492.read(input);
-            this.replaced.push(elem492);
+          const _rtmp3515 = input.readListBegin();
+          const _size514 = _rtmp3515.size || 0;
+          for (let _i516 = 0; _i516 < _size514; ++_i516) {
+            let elem517 = null;
+            elem517 = new ttypes.VectorEntry();
+            elem517.read(input);
+            this.replaced.push(elem517);
           }
           input.readListEnd();
         } else {
@@ -15661,13 +15837,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3494 = input.readListBegin();
-          const _size493 = _rtmp3494.size || 0;
-          for (let _i495 = 0; _i495 < _size493; ++_i495) {
-            let elem496 = null;
-            elem496 = new ttypes.Correction();
-            elem496.read(input);
-            this.corrections.push(elem496);
+          const _rtmp3519 = input.readListBegin();
+          const _size518 = _rtmp3519.size || 0;
+          for (let _i520 = 0; _i520 < _size518; ++_i520) {
+            let elem521 = null;
+            elem521 = new ttypes.Correction();
+            elem521.read(input);
+            this.corrections.push(elem521);
           }
           input.readListEnd();
         } else {
@@ -15677,13 +15853,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3498 = input.readListBegin();
-          const _size497 = _rtmp3498.size || 0;
-          for (let _i499 = 0; _i499 < _size497; ++_i499) {
-            let elem500 = null;
-            elem500 = new ttypes.OriginStarts();
-            elem500.read(input);
-            this.starts.push(elem500);
+          const _rtmp3523 = input.readListBegin();
+          const _size522 = _rtmp3523.size || 0;
+          for (let _i524 = 0; _i524 < _size522; ++_i524) {
+            let elem525 = null;
+            elem525 = new ttypes.OriginStarts();
+            elem525.read(input);
+            this.starts.push(elem525);
           }
           input.readListEnd();
         } else {
@@ -15693,13 +15869,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3502 = input.readListBegin();
-          const _size501 = _rtmp3502.size || 0;
-          for (let _i503 = 0; _i503 < _size501; ++_i503) {
-            let elem504 = null;
-            elem504 = new ttypes.Fork();
-            elem504.read(input);
-            this.forks.push(elem504);
+          const _rtmp3527 = input.readListBegin();
+          const _size526 = _rtmp3527.size || 0;
+          for (let _i528 = 0; _i528 < _size526; ++_i528) {
+            let elem529 = null;
+            elem529 = new ttypes.Fork();
+            elem529.read(input);
+            this.forks.push(elem529);
           }
           input.readListEnd();
         } else {
@@ -15709,13 +15885,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3506 = input.readListBegin();
-          const _size505 = _rtmp3506.size || 0;
-          for (let _i507 = 0; _i507 < _size505; ++_i507) {
-            let elem508 = null;
-            elem508 = new ttypes.Gap();
-            elem508.read(input);
-            this.gaps.push(elem508);
+          const _rtmp3531 = input.readListBegin();
+          const _size530 = _rtmp3531.size || 0;
+          for (let _i532 = 0; _i532 < _size530; ++_i532) {
+            let elem533 = null;
+            elem533 = new ttypes.Gap();
+            elem533.read(input);
+            this.gaps.push(elem533);
           }
           input.readListEnd();
         } else {
@@ -15752,10 +15928,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter509 in this.seen) {
-        if (this.seen.hasOwnProperty(iter509)) {
-          iter509 = this.seen[iter509];
-          iter509.write(output);
+      for (let iter534 in this.seen) {
+        if (this.seen.hasOwnProperty(iter534)) {
+          iter534 = this.seen[iter534];
+          iter534.write(output);
         }
       }
       output.writeListEnd();
@@ -15779,10 +15955,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter510 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter510)) {
-          iter510 = this.replaced[iter510];
-          iter510.write(output);
+      for (let iter535 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter535)) {
+          iter535 = this.replaced[iter535];
+          iter535.write(output);
         }
       }
       output.writeListEnd();
@@ -15801,10 +15977,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter511 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter511)) {
-          iter511 = this.corrections[iter511];
-          iter511.write(output);
+      for (let iter536 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter536)) {
+          iter536 = this.corrections[iter536];
+          iter536.write(output);
         }
       }
       output.writeListEnd();
@@ -15813,10 +15989,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter512 in this.starts) {
-        if (this.starts.hasOwnProperty(iter512)) {
-          iter512 = this.starts[iter512];
-          iter512.write(output);
+      for (let iter537 in this.starts) {
+        if (this.starts.hasOwnProperty(iter537)) {
+          iter537 = this.starts[iter537];
+          iter537.write(output);
         }
       }
       output.writeListEnd();
@@ -15825,10 +16001,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter513 in this.forks) {
-        if (this.forks.hasOwnProperty(iter513)) {
-          iter513 = this.forks[iter513];
-          iter513.write(output);
+      for (let iter538 in this.forks) {
+        if (this.forks.hasOwnProperty(iter538)) {
+          iter538 = this.forks[iter538];
+          iter538.write(output);
         }
       }
       output.writeListEnd();
@@ -15837,10 +16013,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter514 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter514)) {
-          iter514 = this.gaps[iter514];
-          iter514.write(output);
+      for (let iter539 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter539)) {
+          iter539 = this.gaps[iter539];
+          iter539.write(output);
         }
       }
       output.writeListEnd();
@@ -15925,12 +16101,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3516 = input.readListBegin();
-          const _size515 = _rtmp3516.size || 0;
-          for (let _i517 = 0; _i517 < _size515; ++_i517) {
-            let elem518 = null;
-            elem518 = input.readString();
-            this.ends.push(elem518);
+          const _rtmp3541 = input.readListBegin();
+          const _size540 = _rtmp3541.size || 0;
+          for (let _i542 = 0; _i542 < _size540; ++_i542) {
+            let elem543 = null;
+            elem543 = input.readString();
+            this.ends.push(elem543);
           }
           input.readListEnd();
         } else {
@@ -15982,10 +16158,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter519 in this.ends) {
-        if (this.ends.hasOwnProperty(iter519)) {
-          iter519 = this.ends[iter519];
-          output.writeString(iter519);
+      for (let iter544 in this.ends) {
+        if (this.ends.hasOwnProperty(iter544)) {
+          iter544 = this.ends[iter544];
+          output.writeString(iter544);
         }
       }
       output.writeListEnd();
@@ -16049,13 +16225,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3521 = input.readListBegin();
-          const _size520 = _rtmp3521.size || 0;
-          for (let _i522 = 0; _i522 < _size520; ++_i522) {
-            let elem523 = null;
-            elem523 = new ttypes.VectorEntry();
-            elem523.read(input);
-            this.writes.push(elem523);
+          const _rtmp3546 = input.readListBegin();
+          const _size545 = _rtmp3546.size || 0;
+          for (let _i547 = 0; _i547 < _size545; ++_i547) {
+            let elem548 = null;
+            elem548 = new ttypes.VectorEntry();
+            elem548.read(input);
+            this.writes.push(elem548);
           }
           input.readListEnd();
         } else {
@@ -16081,10 +16257,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter524 in this.writes) {
-        if (this.writes.hasOwnProperty(iter524)) {
-          iter524 = this.writes[iter524];
-          iter524.write(output);
+      for (let iter549 in this.writes) {
+        if (this.writes.hasOwnProperty(iter549)) {
+          iter549 = this.writes[iter549];
+          iter549.write(output);
         }
       }
       output.writeListEnd();
@@ -16235,13 +16411,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3526 = input.readListBegin();
-          const _size525 = _rtmp3526.size || 0;
-          for (let _i527 = 0; _i527 < _size525; ++_i527) {
-            let elem528 = null;
-            elem528 = new ttypes.RangeDigest();
-            elem528.read(input);
-            this.ranges.push(elem528);
+          const _rtmp3551 = input.readListBegin();
+          const _size550 = _rtmp3551.size || 0;
+          for (let _i552 = 0; _i552 < _size550; ++_i552) {
+            let elem553 = null;
+            elem553 = new ttypes.RangeDigest();
+            elem553.read(input);
+            this.ranges.push(elem553);
           }
           input.readListEnd();
         } else {
@@ -16251,13 +16427,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3530 = input.readListBegin();
-          const _size529 = _rtmp3530.size || 0;
-          for (let _i531 = 0; _i531 < _size529; ++_i531) {
-            let elem532 = null;
-            elem532 = new ttypes.VectorEntry();
-            elem532.read(input);
-            this.seen.push(elem532);
+          const _rtmp3555 = input.readListBegin();
+          const _size554 = _rtmp3555.size || 0;
+          for (let _i556 = 0; _i556 < _size554; ++_i556) {
+            let elem557 = null;
+            elem557 = new ttypes.VectorEntry();
+            elem557.read(input);
+            this.seen.push(elem557);
           }
           input.readListEnd();
         } else {
@@ -16285,10 +16461,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter533 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter533)) {
-          iter533 = this.ranges[iter533];
-          iter533.write(output);
+      for (let iter558 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter558)) {
+          iter558 = this.ranges[iter558];
+          iter558.write(output);
         }
       }
       output.writeListEnd();
@@ -16297,10 +16473,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter534 in this.seen) {
-        if (this.seen.hasOwnProperty(iter534)) {
-          iter534 = this.seen[iter534];
-          iter534.write(output);
+      for (let iter559 in this.seen) {
+        if (this.seen.hasOwnProperty(iter559)) {
+          iter559 = this.seen[iter559];
+          iter559.write(output);
         }
       }
       output.writeListEnd();
@@ -17037,13 +17213,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3536 = input.readListBegin();
-          const _size535 = _rtmp3536.size || 0;
-          for (let _i537 = 0; _i537 < _size535; ++_i537) {
-            let elem538 = null;
-            elem538 = new ttypes.NodeChange();
-            elem538.read(input);
-            this.changes.push(elem538);
+          const _rtmp3561 = input.readListBegin();
+          const _size560 = _rtmp3561.size || 0;
+          for (let _i562 = 0; _i562 < _size560; ++_i562) {
+            let elem563 = null;
+            elem563 = new ttypes.NodeChange();
+            elem563.read(input);
+            this.changes.push(elem563);
           }
           input.readListEnd();
         } else {
@@ -17105,10 +17281,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter539 in this.changes) {
-        if (this.changes.hasOwnProperty(iter539)) {
-          iter539 = this.changes[iter539];
-          iter539.write(output);
+      for (let iter564 in this.changes) {
+        if (this.changes.hasOwnProperty(iter564)) {
+          iter564 = this.changes[iter564];
+          iter564.write(output);
         }
       }
       output.writeListEnd();
@@ -17337,13 +17513,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3541 = input.readListBegin();
-          const _size540 = _rtmp3541.size || 0;
-          for (let _i542 = 0; _i542 < _size540; ++_i542) {
-            let elem543 = null;
-            elem543 = new ttypes.ChangedNode();
-            elem543.read(input);
-            this.nodes.push(elem543);
+          const _rtmp3566 = input.readListBegin();
+          const _size565 = _rtmp3566.size || 0;
+          for (let _i567 = 0; _i567 < _size565; ++_i567) {
+            let elem568 = null;
+            elem568 = new ttypes.ChangedNode();
+            elem568.read(input);
+            this.nodes.push(elem568);
           }
           input.readListEnd();
         } else {
@@ -17384,10 +17560,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter544 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter544)) {
-          iter544 = this.nodes[iter544];
-          iter544.write(output);
+      for (let iter569 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter569)) {
+          iter569 = this.nodes[iter569];
+          iter569.write(output);
         }
       }
       output.writeListEnd();
@@ -17440,13 +17616,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3546 = input.readListBegin();
-          const _size545 = _rtmp3546.size || 0;
-          for (let _i547 = 0; _i547 < _size545; ++_i547) {
-            let elem548 = null;
-            elem548 = new ttypes.ChangeRequest();
-            elem548.read(input);
-            this.requests.push(elem548);
+          const _rtmp3571 = input.readListBegin();
+          const _size570 = _rtmp3571.size || 0;
+          for (let _i572 = 0; _i572 < _size570; ++_i572) {
+            let elem573 = null;
+            elem573 = new ttypes.ChangeRequest();
+            elem573.read(input);
+            this.requests.push(elem573);
           }
           input.readListEnd();
         } else {
@@ -17474,10 +17650,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter549 in this.requests) {
-        if (this.requests.hasOwnProperty(iter549)) {
-          iter549 = this.requests[iter549];
-          iter549.write(output);
+      for (let iter574 in this.requests) {
+        if (this.requests.hasOwnProperty(iter574)) {
+          iter574 = this.requests[iter574];
+          iter574.write(output);
         }
       }
       output.writeListEnd();
@@ -17519,13 +17695,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3551 = input.readListBegin();
-          const _size550 = _rtmp3551.size || 0;
-          for (let _i552 = 0; _i552 < _size550; ++_i552) {
-            let elem553 = null;
-            elem553 = new ttypes.ChangeReply();
-            elem553.read(input);
-            this.replies.push(elem553);
+          const _rtmp3576 = input.readListBegin();
+          const _size575 = _rtmp3576.size || 0;
+          for (let _i577 = 0; _i577 < _size575; ++_i577) {
+            let elem578 = null;
+            elem578 = new ttypes.ChangeReply();
+            elem578.read(input);
+            this.replies.push(elem578);
           }
           input.readListEnd();
         } else {
@@ -17549,10 +17725,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter554 in this.replies) {
-        if (this.replies.hasOwnProperty(iter554)) {
-          iter554 = this.replies[iter554];
-          iter554.write(output);
+      for (let iter579 in this.replies) {
+        if (this.replies.hasOwnProperty(iter579)) {
+          iter579 = this.replies[iter579];
+          iter579.write(output);
         }
       }
       output.writeListEnd();
@@ -18221,12 +18397,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3556 = input.readListBegin();
-          const _size555 = _rtmp3556.size || 0;
-          for (let _i557 = 0; _i557 < _size555; ++_i557) {
-            let elem558 = null;
-            elem558 = input.readString();
-            this.children.push(elem558);
+          const _rtmp3581 = input.readListBegin();
+          const _size580 = _rtmp3581.size || 0;
+          for (let _i582 = 0; _i582 < _size580; ++_i582) {
+            let elem583 = null;
+            elem583 = input.readString();
+            this.children.push(elem583);
           }
           input.readListEnd();
         } else {
@@ -18250,13 +18426,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3560 = input.readListBegin();
-          const _size559 = _rtmp3560.size || 0;
-          for (let _i561 = 0; _i561 < _size559; ++_i561) {
-            let elem562 = null;
-            elem562 = new ttypes.ListedNode();
-            elem562.read(input);
-            this.nodes.push(elem562);
+          const _rtmp3585 = input.readListBegin();
+          const _size584 = _rtmp3585.size || 0;
+          for (let _i586 = 0; _i586 < _size584; ++_i586) {
+            let elem587 = null;
+            elem587 = new ttypes.ListedNode();
+            elem587.read(input);
+            this.nodes.push(elem587);
           }
           input.readListEnd();
         } else {
@@ -18307,10 +18483,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter563 in this.children) {
-        if (this.children.hasOwnProperty(iter563)) {
-          iter563 = this.children[iter563];
-          output.writeString(iter563);
+      for (let iter588 in this.children) {
+        if (this.children.hasOwnProperty(iter588)) {
+          iter588 = this.children[iter588];
+          output.writeString(iter588);
         }
       }
       output.writeListEnd();
@@ -18329,10 +18505,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter564 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter564)) {
-          iter564 = this.nodes[iter564];
-          iter564.write(output);
+      for (let iter589 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter589)) {
+          iter589 = this.nodes[iter589];
+          iter589.write(output);
         }
       }
       output.writeListEnd();
@@ -18627,13 +18803,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3566 = input.readListBegin();
-          const _size565 = _rtmp3566.size || 0;
-          for (let _i567 = 0; _i567 < _size565; ++_i567) {
-            let elem568 = null;
-            elem568 = new ttypes.NodeEvent();
-            elem568.read(input);
-            this.events.push(elem568);
+          const _rtmp3591 = input.readListBegin();
+          const _size590 = _rtmp3591.size || 0;
+          for (let _i592 = 0; _i592 < _size590; ++_i592) {
+            let elem593 = null;
+            elem593 = new ttypes.NodeEvent();
+            elem593.read(input);
+            this.events.push(elem593);
           }
           input.readListEnd();
         } else {
@@ -18675,10 +18851,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter569 in this.events) {
-        if (this.events.hasOwnProperty(iter569)) {
-          iter569 = this.events[iter569];
-          iter569.write(output);
+      for (let iter594 in this.events) {
+        if (this.events.hasOwnProperty(iter594)) {
+          iter594 = this.events[iter594];
+          iter594.write(output);
         }
       }
       output.writeListEnd();
@@ -19160,12 +19336,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3571 = input.readListBegin();
-          const _size570 = _rtmp3571.size || 0;
-          for (let _i572 = 0; _i572 < _size570; ++_i572) {
-            let elem573 = null;
-            elem573 = input.readString();
-            this.pendingRestart.push(elem573);
+          const _rtmp3596 = input.readListBegin();
+          const _size595 = _rtmp3596.size || 0;
+          for (let _i597 = 0; _i597 < _size595; ++_i597) {
+            let elem598 = null;
+            elem598 = input.readString();
+            this.pendingRestart.push(elem598);
           }
           input.readListEnd();
         } else {
@@ -19182,12 +19358,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3575 = input.readListBegin();
-          const _size574 = _rtmp3575.size || 0;
-          for (let _i576 = 0; _i576 < _size574; ++_i576) {
-            let elem577 = null;
-            elem577 = input.readI64();
-            this.voters.push(elem577);
+          const _rtmp3600 = input.readListBegin();
+          const _size599 = _rtmp3600.size || 0;
+          for (let _i601 = 0; _i601 < _size599; ++_i601) {
+            let elem602 = null;
+            elem602 = input.readI64();
+            this.voters.push(elem602);
           }
           input.readListEnd();
         } else {
@@ -19212,12 +19388,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.setAside = [];
-          const _rtmp3579 = input.readListBegin();
-          const _size578 = _rtmp3579.size || 0;
-          for (let _i580 = 0; _i580 < _size578; ++_i580) {
-            let elem581 = null;
-            elem581 = input.readString();
-            this.setAside.push(elem581);
+          const _rtmp3604 = input.readListBegin();
+          const _size603 = _rtmp3604.size || 0;
+          for (let _i605 = 0; _i605 < _size603; ++_i605) {
+            let elem606 = null;
+            elem606 = input.readString();
+            this.setAside.push(elem606);
           }
           input.readListEnd();
         } else {
@@ -19319,10 +19495,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter582 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter582)) {
-          iter582 = this.pendingRestart[iter582];
-          output.writeString(iter582);
+      for (let iter607 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter607)) {
+          iter607 = this.pendingRestart[iter607];
+          output.writeString(iter607);
         }
       }
       output.writeListEnd();
@@ -19336,10 +19512,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter583 in this.voters) {
-        if (this.voters.hasOwnProperty(iter583)) {
-          iter583 = this.voters[iter583];
-          output.writeI64(iter583);
+      for (let iter608 in this.voters) {
+        if (this.voters.hasOwnProperty(iter608)) {
+          iter608 = this.voters[iter608];
+          output.writeI64(iter608);
         }
       }
       output.writeListEnd();
@@ -19358,10 +19534,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.setAside !== null && this.setAside !== undefined) {
       output.writeFieldBegin('setAside', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRING, this.setAside.length);
-      for (let iter584 in this.setAside) {
-        if (this.setAside.hasOwnProperty(iter584)) {
-          iter584 = this.setAside[iter584];
-          output.writeString(iter584);
+      for (let iter609 in this.setAside) {
+        if (this.setAside.hasOwnProperty(iter609)) {
+          iter609 = this.setAside[iter609];
+          output.writeString(iter609);
         }
       }
       output.writeListEnd();
@@ -19537,13 +19713,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3586 = input.readListBegin();
-          const _size585 = _rtmp3586.size || 0;
-          for (let _i587 = 0; _i587 < _size585; ++_i587) {
-            let elem588 = null;
-            elem588 = new ttypes.GroupMember();
-            elem588.read(input);
-            this.members.push(elem588);
+          const _rtmp3611 = input.readListBegin();
+          const _size610 = _rtmp3611.size || 0;
+          for (let _i612 = 0; _i612 < _size610; ++_i612) {
+            let elem613 = null;
+            elem613 = new ttypes.GroupMember();
+            elem613.read(input);
+            this.members.push(elem613);
           }
           input.readListEnd();
         } else {
@@ -19600,10 +19776,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter589 in this.members) {
-        if (this.members.hasOwnProperty(iter589)) {
-          iter589 = this.members[iter589];
-          iter589.write(output);
+      for (let iter614 in this.members) {
+        if (this.members.hasOwnProperty(iter614)) {
+          iter614 = this.members[iter614];
+          iter614.write(output);
         }
       }
       output.writeListEnd();
@@ -19766,12 +19942,12 @@ const GroupLineage = module.exports.GroupLineage = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3591 = input.readListBegin();
-          const _size590 = _rtmp3591.size || 0;
-          for (let _i592 = 0; _i592 < _size590; ++_i592) {
-            let elem593 = null;
-            elem593 = input.readString();
-            this.ancestors.push(elem593);
+          const _rtmp3616 = input.readListBegin();
+          const _size615 = _rtmp3616.size || 0;
+          for (let _i617 = 0; _i617 < _size615; ++_i617) {
+            let elem618 = null;
+            elem618 = input.readString();
+            this.ancestors.push(elem618);
           }
           input.readListEnd();
         } else {
@@ -19802,10 +19978,10 @@ const GroupLineage = module.exports.GroupLineage = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter594 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter594)) {
-          iter594 = this.ancestors[iter594];
-          output.writeString(iter594);
+      for (let iter619 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter619)) {
+          iter619 = this.ancestors[iter619];
+          output.writeString(iter619);
         }
       }
       output.writeListEnd();
@@ -19964,13 +20140,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3596 = input.readListBegin();
-          const _size595 = _rtmp3596.size || 0;
-          for (let _i597 = 0; _i597 < _size595; ++_i597) {
-            let elem598 = null;
-            elem598 = new ttypes.GroupMember();
-            elem598.read(input);
-            this.members.push(elem598);
+          const _rtmp3621 = input.readListBegin();
+          const _size620 = _rtmp3621.size || 0;
+          for (let _i622 = 0; _i622 < _size620; ++_i622) {
+            let elem623 = null;
+            elem623 = new ttypes.GroupMember();
+            elem623.read(input);
+            this.members.push(elem623);
           }
           input.readListEnd();
         } else {
@@ -19987,13 +20163,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3600 = input.readListBegin();
-          const _size599 = _rtmp3600.size || 0;
-          for (let _i601 = 0; _i601 < _size599; ++_i601) {
-            let elem602 = null;
-            elem602 = new ttypes.MemberProgress();
-            elem602.read(input);
-            this.progress.push(elem602);
+          const _rtmp3625 = input.readListBegin();
+          const _size624 = _rtmp3625.size || 0;
+          for (let _i626 = 0; _i626 < _size624; ++_i626) {
+            let elem627 = null;
+            elem627 = new ttypes.MemberProgress();
+            elem627.read(input);
+            this.progress.push(elem627);
           }
           input.readListEnd();
         } else {
@@ -20039,12 +20215,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3604 = input.readListBegin();
-          const _size603 = _rtmp3604.size || 0;
-          for (let _i605 = 0; _i605 < _size603; ++_i605) {
-            let elem606 = null;
-            elem606 = input.readString();
-            this.copying.push(elem606);
+          const _rtmp3629 = input.readListBegin();
+          const _size628 = _rtmp3629.size || 0;
+          for (let _i630 = 0; _i630 < _size628; ++_i630) {
+            let elem631 = null;
+            elem631 = input.readString();
+            this.copying.push(elem631);
           }
           input.readListEnd();
         } else {
@@ -20113,12 +20289,12 @@ const GroupState = module.exports.GroupState = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.revoked = [];
-          const _rtmp3608 = input.readListBegin();
-          const _size607 = _rtmp3608.size || 0;
-          for (let _i609 = 0; _i609 < _size607; ++_i609) {
-            let elem610 = null;
-            elem610 = input.readI64();
-            this.revoked.push(elem610);
+          const _rtmp3633 = input.readListBegin();
+          const _size632 = _rtmp3633.size || 0;
+          for (let _i634 = 0; _i634 < _size632; ++_i634) {
+            let elem635 = null;
+            elem635 = input.readI64();
+            this.revoked.push(elem635);
           }
           input.readListEnd();
         } else {
@@ -20128,12 +20304,12 @@ const GroupState = module.exports.GroupState = class {
         case 23:
         if (ftype == Thrift.Type.LIST) {
           this.missingServices = [];
-          const _rtmp3612 = input.readListBegin();
-          const _size611 = _rtmp3612.size || 0;
-          for (let _i613 = 0; _i613 < _size611; ++_i613) {
-            let elem614 = null;
-            elem614 = input.readString();
-            this.missingServices.push(elem614);
+          const _rtmp3637 = input.readListBegin();
+          const _size636 = _rtmp3637.size || 0;
+          for (let _i638 = 0; _i638 < _size636; ++_i638) {
+            let elem639 = null;
+            elem639 = input.readString();
+            this.missingServices.push(elem639);
           }
           input.readListEnd();
         } else {
@@ -20174,10 +20350,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter615 in this.members) {
-        if (this.members.hasOwnProperty(iter615)) {
-          iter615 = this.members[iter615];
-          iter615.write(output);
+      for (let iter640 in this.members) {
+        if (this.members.hasOwnProperty(iter640)) {
+          iter640 = this.members[iter640];
+          iter640.write(output);
         }
       }
       output.writeListEnd();
@@ -20191,10 +20367,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter616 in this.progress) {
-        if (this.progress.hasOwnProperty(iter616)) {
-          iter616 = this.progress[iter616];
-          iter616.write(output);
+      for (let iter641 in this.progress) {
+        if (this.progress.hasOwnProperty(iter641)) {
+          iter641 = this.progress[iter641];
+          iter641.write(output);
         }
       }
       output.writeListEnd();
@@ -20228,10 +20404,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter617 in this.copying) {
-        if (this.copying.hasOwnProperty(iter617)) {
-          iter617 = this.copying[iter617];
-          output.writeString(iter617);
+      for (let iter642 in this.copying) {
+        if (this.copying.hasOwnProperty(iter642)) {
+          iter642 = this.copying[iter642];
+          output.writeString(iter642);
         }
       }
       output.writeListEnd();
@@ -20280,10 +20456,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.revoked !== null && this.revoked !== undefined) {
       output.writeFieldBegin('revoked', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.I64, this.revoked.length);
-      for (let iter618 in this.revoked) {
-        if (this.revoked.hasOwnProperty(iter618)) {
-          iter618 = this.revoked[iter618];
-          output.writeI64(iter618);
+      for (let iter643 in this.revoked) {
+        if (this.revoked.hasOwnProperty(iter643)) {
+          iter643 = this.revoked[iter643];
+          output.writeI64(iter643);
         }
       }
       output.writeListEnd();
@@ -20292,10 +20468,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.missingServices !== null && this.missingServices !== undefined) {
       output.writeFieldBegin('missingServices', Thrift.Type.LIST, 23);
       output.writeListBegin(Thrift.Type.STRING, this.missingServices.length);
-      for (let iter619 in this.missingServices) {
-        if (this.missingServices.hasOwnProperty(iter619)) {
-          iter619 = this.missingServices[iter619];
-          output.writeString(iter619);
+      for (let iter644 in this.missingServices) {
+        if (this.missingServices.hasOwnProperty(iter644)) {
+          iter644 = this.missingServices[iter644];
+          output.writeString(iter644);
         }
       }
       output.writeListEnd();
@@ -20375,13 +20551,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3621 = input.readListBegin();
-          const _size620 = _rtmp3621.size || 0;
-          for (let _i622 = 0; _i622 < _size620; ++_i622) {
-            let elem623 = null;
-            elem623 = new ttypes.GroupMember();
-            elem623.read(input);
-            this.members.push(elem623);
+          const _rtmp3646 = input.readListBegin();
+          const _size645 = _rtmp3646.size || 0;
+          for (let _i647 = 0; _i647 < _size645; ++_i647) {
+            let elem648 = null;
+            elem648 = new ttypes.GroupMember();
+            elem648.read(input);
+            this.members.push(elem648);
           }
           input.readListEnd();
         } else {
@@ -20424,10 +20600,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter624 in this.members) {
-        if (this.members.hasOwnProperty(iter624)) {
-          iter624 = this.members[iter624];
-          iter624.write(output);
+      for (let iter649 in this.members) {
+        if (this.members.hasOwnProperty(iter649)) {
+          iter649 = this.members[iter649];
+          iter649.write(output);
         }
       }
       output.writeListEnd();
@@ -20469,13 +20645,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3626 = input.readListBegin();
-          const _size625 = _rtmp3626.size || 0;
-          for (let _i627 = 0; _i627 < _size625; ++_i627) {
-            let elem628 = null;
-            elem628 = new ttypes.GroupMember();
-            elem628.read(input);
-            this.members.push(elem628);
+          const _rtmp3651 = input.readListBegin();
+          const _size650 = _rtmp3651.size || 0;
+          for (let _i652 = 0; _i652 < _size650; ++_i652) {
+            let elem653 = null;
+            elem653 = new ttypes.GroupMember();
+            elem653.read(input);
+            this.members.push(elem653);
           }
           input.readListEnd();
         } else {
@@ -20499,10 +20675,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter629 in this.members) {
-        if (this.members.hasOwnProperty(iter629)) {
-          iter629 = this.members[iter629];
-          iter629.write(output);
+      for (let iter654 in this.members) {
+        if (this.members.hasOwnProperty(iter654)) {
+          iter654 = this.members[iter654];
+          iter654.write(output);
         }
       }
       output.writeListEnd();
@@ -20910,13 +21086,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3631 = input.readListBegin();
-          const _size630 = _rtmp3631.size || 0;
-          for (let _i632 = 0; _i632 < _size630; ++_i632) {
-            let elem633 = null;
-            elem633 = new ttypes.MemberAddress();
-            elem633.read(input);
-            this.addresses.push(elem633);
+          const _rtmp3656 = input.readListBegin();
+          const _size655 = _rtmp3656.size || 0;
+          for (let _i657 = 0; _i657 < _size655; ++_i657) {
+            let elem658 = null;
+            elem658 = new ttypes.MemberAddress();
+            elem658.read(input);
+            this.addresses.push(elem658);
           }
           input.readListEnd();
         } else {
@@ -20926,12 +21102,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3635 = input.readListBegin();
-          const _size634 = _rtmp3635.size || 0;
-          for (let _i636 = 0; _i636 < _size634; ++_i636) {
-            let elem637 = null;
-            elem637 = input.readI64();
-            this.unreachable.push(elem637);
+          const _rtmp3660 = input.readListBegin();
+          const _size659 = _rtmp3660.size || 0;
+          for (let _i661 = 0; _i661 < _size659; ++_i661) {
+            let elem662 = null;
+            elem662 = input.readI64();
+            this.unreachable.push(elem662);
           }
           input.readListEnd();
         } else {
@@ -20962,12 +21138,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.services = [];
-          const _rtmp3639 = input.readListBegin();
-          const _size638 = _rtmp3639.size || 0;
-          for (let _i640 = 0; _i640 < _size638; ++_i640) {
-            let elem641 = null;
-            elem641 = input.readString();
-            this.services.push(elem641);
+          const _rtmp3664 = input.readListBegin();
+          const _size663 = _rtmp3664.size || 0;
+          for (let _i665 = 0; _i665 < _size663; ++_i665) {
+            let elem666 = null;
+            elem666 = input.readString();
+            this.services.push(elem666);
           }
           input.readListEnd();
         } else {
@@ -20993,10 +21169,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter642 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter642)) {
-          iter642 = this.addresses[iter642];
-          iter642.write(output);
+      for (let iter667 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter667)) {
+          iter667 = this.addresses[iter667];
+          iter667.write(output);
         }
       }
       output.writeListEnd();
@@ -21005,10 +21181,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter643 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter643)) {
-          iter643 = this.unreachable[iter643];
-          output.writeI64(iter643);
+      for (let iter668 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter668)) {
+          iter668 = this.unreachable[iter668];
+          output.writeI64(iter668);
         }
       }
       output.writeListEnd();
@@ -21032,10 +21208,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.services !== null && this.services !== undefined) {
       output.writeFieldBegin('services', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.services.length);
-      for (let iter644 in this.services) {
-        if (this.services.hasOwnProperty(iter644)) {
-          iter644 = this.services[iter644];
-          output.writeString(iter644);
+      for (let iter669 in this.services) {
+        if (this.services.hasOwnProperty(iter669)) {
+          iter669 = this.services[iter669];
+          output.writeString(iter669);
         }
       }
       output.writeListEnd();
@@ -21145,12 +21321,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3646 = input.readListBegin();
-          const _size645 = _rtmp3646.size || 0;
-          for (let _i647 = 0; _i647 < _size645; ++_i647) {
-            let elem648 = null;
-            elem648 = input.readString();
-            this.ancestors.push(elem648);
+          const _rtmp3671 = input.readListBegin();
+          const _size670 = _rtmp3671.size || 0;
+          for (let _i672 = 0; _i672 < _size670; ++_i672) {
+            let elem673 = null;
+            elem673 = input.readString();
+            this.ancestors.push(elem673);
           }
           input.readListEnd();
         } else {
@@ -21201,10 +21377,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter649 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter649)) {
-          iter649 = this.ancestors[iter649];
-          output.writeString(iter649);
+      for (let iter674 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter674)) {
+          iter674 = this.ancestors[iter674];
+          output.writeString(iter674);
         }
       }
       output.writeListEnd();
@@ -21369,13 +21545,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3651 = input.readListBegin();
-          const _size650 = _rtmp3651.size || 0;
-          for (let _i652 = 0; _i652 < _size650; ++_i652) {
-            let elem653 = null;
-            elem653 = new ttypes.GroupMember();
-            elem653.read(input);
-            this.members.push(elem653);
+          const _rtmp3676 = input.readListBegin();
+          const _size675 = _rtmp3676.size || 0;
+          for (let _i677 = 0; _i677 < _size675; ++_i677) {
+            let elem678 = null;
+            elem678 = new ttypes.GroupMember();
+            elem678.read(input);
+            this.members.push(elem678);
           }
           input.readListEnd();
         } else {
@@ -21418,10 +21594,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter654 in this.members) {
-        if (this.members.hasOwnProperty(iter654)) {
-          iter654 = this.members[iter654];
-          iter654.write(output);
+      for (let iter679 in this.members) {
+        if (this.members.hasOwnProperty(iter679)) {
+          iter679 = this.members[iter679];
+          iter679.write(output);
         }
       }
       output.writeListEnd();
@@ -22268,13 +22444,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3656 = input.readListBegin();
-          const _size655 = _rtmp3656.size || 0;
-          for (let _i657 = 0; _i657 < _size655; ++_i657) {
-            let elem658 = null;
-            elem658 = new ttypes.SqlColumn();
-            elem658.read(input);
-            this.columns.push(elem658);
+          const _rtmp3681 = input.readListBegin();
+          const _size680 = _rtmp3681.size || 0;
+          for (let _i682 = 0; _i682 < _size680; ++_i682) {
+            let elem683 = null;
+            elem683 = new ttypes.SqlColumn();
+            elem683.read(input);
+            this.columns.push(elem683);
           }
           input.readListEnd();
         } else {
@@ -22284,21 +22460,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3660 = input.readListBegin();
-          const _size659 = _rtmp3660.size || 0;
-          for (let _i661 = 0; _i661 < _size659; ++_i661) {
-            let elem662 = null;
-            elem662 = [];
-            const _rtmp3664 = input.readListBegin();
-            const _size663 = _rtmp3664.size || 0;
-            for (let _i665 = 0; _i665 < _size663; ++_i665) {
-              let elem666 = null;
-              elem666 = new ttypes.SqlValue();
-              elem666.read(input);
-              elem662.push(elem666);
+          const _rtmp3685 = input.readListBegin();
+          const _size684 = _rtmp3685.size || 0;
+          for (let _i686 = 0; _i686 < _size684; ++_i686) {
+            let elem687 = null;
+            elem687 = [];
+            const _rtmp3689 = input.readListBegin();
+            const _size688 = _rtmp3689.size || 0;
+            for (let _i690 = 0; _i690 < _size688; ++_i690) {
+              let elem691 = null;
+              elem691 = new ttypes.SqlValue();
+              elem691.read(input);
+              elem687.push(elem691);
             }
             input.readListEnd();
-            this.rows.push(elem662);
+            this.rows.push(elem687);
           }
           input.readListEnd();
         } else {
@@ -22349,10 +22525,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter667 in this.columns) {
-        if (this.columns.hasOwnProperty(iter667)) {
-          iter667 = this.columns[iter667];
-          iter667.write(output);
+      for (let iter692 in this.columns) {
+        if (this.columns.hasOwnProperty(iter692)) {
+          iter692 = this.columns[iter692];
+          iter692.write(output);
         }
       }
       output.writeListEnd();
@@ -22361,14 +22537,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter668 in this.rows) {
-        if (this.rows.hasOwnProperty(iter668)) {
-          iter668 = this.rows[iter668];
-          output.writeListBegin(Thrift.Type.STRUCT, iter668.length);
-          for (let iter669 in iter668) {
-            if (iter668.hasOwnProperty(iter669)) {
-              iter669 = iter668[iter669];
-              iter669.write(output);
+      for (let iter693 in this.rows) {
+        if (this.rows.hasOwnProperty(iter693)) {
+          iter693 = this.rows[iter693];
+          output.writeListBegin(Thrift.Type.STRUCT, iter693.length);
+          for (let iter694 in iter693) {
+            if (iter693.hasOwnProperty(iter694)) {
+              iter694 = iter693[iter694];
+              iter694.write(output);
             }
           }
           output.writeListEnd();
@@ -22531,13 +22707,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3671 = input.readListBegin();
-          const _size670 = _rtmp3671.size || 0;
-          for (let _i672 = 0; _i672 < _size670; ++_i672) {
-            let elem673 = null;
-            elem673 = new ttypes.SqlParameter();
-            elem673.read(input);
-            this.parameters.push(elem673);
+          const _rtmp3696 = input.readListBegin();
+          const _size695 = _rtmp3696.size || 0;
+          for (let _i697 = 0; _i697 < _size695; ++_i697) {
+            let elem698 = null;
+            elem698 = new ttypes.SqlParameter();
+            elem698.read(input);
+            this.parameters.push(elem698);
           }
           input.readListEnd();
         } else {
@@ -22672,10 +22848,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter674 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter674)) {
-          iter674 = this.parameters[iter674];
-          iter674.write(output);
+      for (let iter699 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter699)) {
+          iter699 = this.parameters[iter699];
+          iter699.write(output);
         }
       }
       output.writeListEnd();
@@ -23246,13 +23422,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3676 = input.readListBegin();
-          const _size675 = _rtmp3676.size || 0;
-          for (let _i677 = 0; _i677 < _size675; ++_i677) {
-            let elem678 = null;
-            elem678 = new ttypes.SqlDatabaseState();
-            elem678.read(input);
-            this.databases.push(elem678);
+          const _rtmp3701 = input.readListBegin();
+          const _size700 = _rtmp3701.size || 0;
+          for (let _i702 = 0; _i702 < _size700; ++_i702) {
+            let elem703 = null;
+            elem703 = new ttypes.SqlDatabaseState();
+            elem703.read(input);
+            this.databases.push(elem703);
           }
           input.readListEnd();
         } else {
@@ -23276,10 +23452,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter679 in this.databases) {
-        if (this.databases.hasOwnProperty(iter679)) {
-          iter679 = this.databases[iter679];
-          iter679.write(output);
+      for (let iter704 in this.databases) {
+        if (this.databases.hasOwnProperty(iter704)) {
+          iter704 = this.databases[iter704];
+          iter704.write(output);
         }
       }
       output.writeListEnd();

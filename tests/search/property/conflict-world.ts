@@ -261,7 +261,6 @@ export class World {
     const claimed = replica.seen();
     const keys = (request.parts ?? [request]).map(({ key }) => key);
     const shown = new Map(keys.map((key) => [key, replica.read({ key, needs: null }, this.#now).stamp]));
-    const unclaimed = new Set([...replica.log(null)].filter((it) => !claimed.includes(it)).map(({ key }) => key));
     const reply = replica.accept(request, this.#now);
     if (reply.kind !== 'accepted') return;
     this.#lastStamps.set(request.client, Math.max(this.#lastStamps.get(request.client) ?? 0, reply.stamp.acceptTime));
@@ -269,12 +268,7 @@ export class World {
       if (order(write, reply.stamp) !== 0 || this.#writes.has(nameWrite(write))) continue;
       this.#writes.set(nameWrite(write), write);
       if (request.saw !== undefined) this.#madeWith.set(nameWrite(write), request.saw);
-      else
-        this.#known.set(nameWrite(write), {
-          claimed,
-          shown: shown.get(write.key),
-          hasUnclaimed: unclaimed.has(write.key),
-        });
+      else this.#known.set(nameWrite(write), { claimed, shown: shown.get(write.key) });
     }
   }
 
@@ -403,7 +397,7 @@ export class World {
     const mayHaveSeen = (it) => {
       const known = this.#known.get(nameWrite(it));
       // What a device saw is not recorded. A replica shows the stamp of the last operation on a put.
-      if (known === undefined || known.hasUnclaimed || it.client === client) return true;
+      if (known === undefined || it.client === client) return true;
       const isOperation = (stamp) => !kvMachine.isBlind(this.#writes.get(nameWrite({ key, ...stamp })).operation);
       return (
         known.shown !== undefined && (isOperation(known.shown) || copies.some((copy) => order(copy, known.shown) === 0))

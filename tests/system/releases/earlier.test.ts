@@ -149,9 +149,14 @@ function claimedBy({ shown: { seen } }: Left): string {
 
 describe.each([2, 3, 4].map(leftBy))('of protocol $protocol', (left) => {
   beforeEach(() => openLeft(left));
+  // These keys came in a transfer from b that was cut, so they are hidden.
+  const claimed = left.shown.store.filter((line) => !line.startsWith('cut'));
 
   test('the data directory opens with all that it held, as its next incarnation', async () => {
-    expect(await shown()).toEqual({ ...left.shown, seen: claimedBy(left) });
+    expect(await shown()).toEqual({ ...left.shown, store: claimed, seen: claimedBy(left) });
+    for (const id of ['b', 'c']) await promised((done) => replica.driver.retire({ id }, done));
+    await promised((done) => replica.driver.stabilize({ peers: null, budgetMs: 10_000, compact: true }, done));
+    expect((await shown()).store).toEqual(left.shown.store);
   });
 
   test('its log waits for a horizon from the upgrade on', async () => {
@@ -159,7 +164,7 @@ describe.each([2, 3, 4].map(leftBy))('of protocol $protocol', (left) => {
     await open(60_000);
     await promised((done) => replica.driver.stabilize({ peers: null, budgetMs: 10_000, compact: true }, done));
     const { store, log } = await shown();
-    expect({ store, log }).toEqual({ store: left.shown.store, log: left.shown.log });
+    expect({ store, log }).toEqual({ store: claimed, log: left.shown.log });
   });
 
   test('it takes operations that it did not know, and keeps them', async () => {
@@ -175,7 +180,7 @@ describe.each([2, 3, 4].map(leftBy))('of protocol $protocol', (left) => {
     expect([await textOf('of-c'), await textOf('count'), await textOf('v')]).toEqual([`${before}, more`, '3', '20']);
     const { store, log } = await shown();
     const others = (lines: readonly string[]) => lines.filter((line) => !/^(count|lock|of-c|v)=/.test(line));
-    expect(others(store)).toEqual(others(left.shown.store));
+    expect(others(store)).toEqual(others(claimed));
     expect(log.slice(0, left.shown.log.length)).toEqual(left.shown.log);
   });
 

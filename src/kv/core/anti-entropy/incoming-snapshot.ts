@@ -6,6 +6,7 @@ import type { Membership } from '../membership/membership.js';
 import {
   ASK_AGAIN,
   type Integrated,
+  NOTHING_MORE,
   type PullBatch,
   type SnapshotCursor,
   type SnapshotPage,
@@ -19,8 +20,6 @@ import { dropCompacted } from './snapshot-claim.js';
 import { joinPage } from './snapshot-merge.js';
 import { Staging } from './staging.js';
 import type { Transfers } from './transfers.js';
-
-const NOTHING_MORE: Integrated = { kind: 'integrated', more: false, fresh: false };
 
 interface IncomingSnapshotParts<Op, Value> {
   readonly self: Origin;
@@ -118,7 +117,7 @@ export class IncomingSnapshot<Op, Value> {
       }
     }
     const wanted = withoutForgotten(log, page);
-    const isBehind = dropForgotten(log, page) || this.#isNew || this.isBehind;
+    const isBehind = dropForgotten(log, page) || this.isNew || this.isBehind;
     // The peer may have compacted more since the first page, which does not reflect that.
     const vector = (earlier ?? page).vector.meet(page.vector);
     const entries = this.staging.stage(wanted, from, target, vector);
@@ -169,13 +168,13 @@ export class IncomingSnapshot<Op, Value> {
    * B, serves sessions from then on. It would otherwise refuse them for as long as A is away.
    */
   synced(): void {
-    if (this.isBehind && !this.isJoining && this.#isNew) this.awaited &&= { ...this.awaited, isBehind: false };
+    if (this.isBehind && !this.isJoining && this.isNew) this.awaited &&= { ...this.awaited, isBehind: false };
   }
 
   /** Called after the claims and the report of a complete pull from `peer`. */
   pullEnded(peer: Origin): void {
     if (this.pages !== null && this.#parts.log.seen.dominates(this.pages.vector)) this.#endPages();
-    if (this.awaited !== null && this.#isOver(this.awaited, peer)) this.awaited = null;
+    if (this.awaited !== null && this.#isOver(this.awaited, peer)) this.#endWait(this.awaited);
     if (this.#relayed !== null && this.#parts.log.seen.dominates(this.#relayed)) this.#relayed = null;
   }
 
@@ -221,7 +220,16 @@ export class IncomingSnapshot<Op, Value> {
 
   /** Stops waiting for the snapshot of a replica that was retired. */
   retired(id: ReplicaId): void {
-    if (this.awaited !== null && replicaIdOf(this.awaited.from) === id) this.awaited = null;
+    if (this.awaited !== null && replicaIdOf(this.awaited.from) === id) this.#endWait(this.awaited);
+  }
+
+  /** Ends the wait for a snapshot. Its pages stay visible, even if their writes are not claimed. */
+  #endWait({ vector }: AwaitedSnapshot): void {
+    const { log } = this.#parts;
+    this.awaited = null;
+    log.abandoned.add(vector);
+    // A whole snapshot is claimed later, and watches report it then.
+    if (!log.seen.join(this.merged).dominates(vector)) log.silent.observer?.(null);
   }
 
   /** Discards the progress of all transfers, because the stamps in their pages have changed. */
@@ -253,7 +261,7 @@ export class IncomingSnapshot<Op, Value> {
   }
 
   /** True if the replica claims no write of another origin. */
-  get #isNew(): boolean {
+  get isNew(): boolean {
     const { log, self } = this.#parts;
     return [...log.seen.entries()].every(([origin, time]) => time === 0 || origin === self);
   }

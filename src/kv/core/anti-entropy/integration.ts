@@ -6,16 +6,17 @@ import type { Corrections } from '../editions/corrections.js';
 import { type EarlierPeers, horizonOf } from '../editions/earlier-peers.js';
 import { featuresOf, type PeerEditions } from '../editions/peer-editions.js';
 import type { ForkResolver } from '../forks/forks.js';
-import { isIncluded, isOneWrite } from '../keys/summary.js';
+import { vectorOf } from '../keys/absence.js';
+import { isIncluded, isOneWrite, stampsOf } from '../keys/summary.js';
 import { beforeGaps, type Gaps, isWithheld, withheldGap } from '../log/gaps.js';
 import { branchOf } from '../log/timelines.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Membership } from '../membership/membership.js';
+import type { Gap } from '../messages/gap.js';
 import {
   ASK_AGAIN,
   type DeferredPull,
   type Fork,
-  type Gap,
   type Integrated,
   type PullBatch,
   type PullRequest,
@@ -30,7 +31,10 @@ import { admitted, isAskedTooNarrowly, partOf, type ReplicaRestrictions, type Tr
 import type { AcceptClock } from '../time/clock.js';
 import type { DriftLimit } from '../time/drift-limit.js';
 import type { Comparisons } from './comparison.js';
+import type { HeldBatch, HeldTransfers } from './held-transfers.js';
+import { Holding } from './holding.js';
 import type { IncomingSnapshot } from './incoming-snapshot.js';
+import type { LostSenders } from './lost-senders.js';
 import type { Transfers } from './transfers.js';
 import { checkBatch } from './validation.js';
 
@@ -50,6 +54,8 @@ interface IntegrationParts<Op, Value> {
   readonly forks: ForkResolver<Op, Value>;
   readonly transfers: Transfers;
   readonly incoming: IncomingSnapshot<Op, Value>;
+  readonly held: HeldTransfers<Op, Value>;
+  readonly senders: LostSenders;
   readonly comparisons: Comparisons<Op, Value>;
   readonly editions: PeerEditions;
   readonly earlier: EarlierPeers<Op, Value>;
@@ -62,9 +68,11 @@ export class Integration<Op, Value> {
   readonly #parts: IntegrationParts<Op, Value>;
   /** True if an accepted pull has brought writes for a gap that compaction has passed, so that they cannot be inserted. */
   #isRefillShort = false;
+  readonly holding: Holding<Op, Value>;
 
   constructor(parts: IntegrationParts<Op, Value>) {
     this.#parts = parts;
+    this.holding = new Holding({ ...parts, apply: (peer, taken, now) => this.#apply(peer, taken, now) });
   }
 
   /** Discards the progress with a peer whose trust has changed. */
@@ -72,6 +80,7 @@ export class Integration<Op, Value> {
     this.#parts.transfers.forget(peer);
     this.#isRefillShort = false;
     this.#parts.incoming.forget(peer);
+    this.#parts.held.drop(this.#parts.held.of(peer));
   }
 
   /** Takes the reply to `request`. None of its writes is applied unless it passes every check. */
@@ -79,6 +88,8 @@ export class Integration<Op, Value> {
     const { self, log, members, transfers, restricted, incoming, forks, earlier } = this.#parts;
     if (members.isRetired(self))
       return refused('ERR_RETIRED', `${self} was retired, and has not taken a new incarnation yet`);
+    const continued = this.holding.continue(peer, request, now);
+    if (continued !== null) return continued;
     // The progress was discarded after the request left, which may therefore omit writes that are missing now.
     if (!transfers.isActive(peer)) return ASK_AGAIN;
     /** Covers the writes that the request did not ask for. */
@@ -107,20 +118,33 @@ export class Integration<Op, Value> {
     const stopped =
       this.#checkDrift(batch, seen, restrictions, now) ?? forks.take(peer, request, batch, seen, restrictions);
     if (stopped !== null) return stopped;
-    if (!isTrusted) return this.#applyRestricted(restrictions, peer, batch, base);
+    return this.holding.take(peer, { request, batch, base }, now);
+  }
+
+  /** Applies a validated batch. The peer's trust may have changed while the batch was held. */
+  #apply(peer: ReplicaId, { request, batch, base }: HeldBatch<Op>, now: number): Integrated | Refused {
+    if (this.#restartsIfWidened(peer, request, batch, base)) return ASK_AGAIN;
+    const restrictions = this.#parts.restricted.restrictionsOf(peer);
+    if (restrictions !== null) return this.#applyRestricted(restrictions, peer, batch, base);
     return this.#applyTrusted(peer, request, batch, base, now);
+  }
+
+  /** True if the peer was restricted when the request left, and is trusted for more now. The reply omits those origins. */
+  #restartsIfWidened(peer: ReplicaId, request: PullRequest, reply: PullBatch<Op>, base: VersionVector): boolean {
+    const restrictions = this.#parts.restricted.restrictionsOf(peer);
+    const { resume } = request;
+    if (resume !== null && isAskedTooNarrowly(base, restrictions, [request.seen, resume.target, reply.seen])) {
+      this.forget(peer);
+      return true;
+    }
+    return false;
   }
 
   /** True if the reply no longer fits the state of this replica, so that it must ask again. */
   #isOutdated(peer: ReplicaId, request: PullRequest, reply: PullBatch<Op>, base: VersionVector, now: number): boolean {
     const { transfers, restricted, incoming, forks, earlier } = this.#parts;
     const restrictions = restricted.restrictionsOf(peer);
-    const { resume } = request;
-    // The peer was restricted when the request left, and is trusted for more now. The reply omits those origins.
-    if (resume !== null && isAskedTooNarrowly(base, restrictions, [request.seen, resume.target, reply.seen])) {
-      this.forget(peer);
-      return true;
-    }
+    if (this.#restartsIfWidened(peer, request, reply, base)) return true;
     // A staged snapshot is installed first, a part with each reply.
     if (incoming.staging.isInstalling && incoming.tidy()) return true;
     const corrected = {
@@ -133,7 +157,7 @@ export class Integration<Op, Value> {
 
   /**
    * Moves the clock past the stamps of a batch, or refuses all of it. Writes that were stored up to the limit could not be
-   * claimed, and so would be shown here but not passed on.
+   * claimed, and so would neither be shown nor passed on.
    */
   #checkDrift(
     batch: PullBatch<Op>,
@@ -167,7 +191,7 @@ export class Integration<Op, Value> {
     const attested = batch.standing.clock;
     if (clock.kind === 'hybrid' && drift.admit(attested, true, now, isStrict)) clock.observe(attested);
     earlier.promiseIfAsked(batch, limit);
-    if (batch.store !== null) return incoming.mergePage(peer, batch, this.#allowedOf(batch.store), base);
+    if (batch.store !== null) return this.#mergePage(peer, batch, this.#allowedOf(batch.store), base);
     const outcome = this.#applyWrites(peer, batch, base);
     const { comparison } = batch;
     if (outcome.more || !request.compare || !comparison) return outcome;
@@ -177,24 +201,53 @@ export class Integration<Op, Value> {
     clock.observe(page?.time ?? 0);
     const allowed = page && { page: this.#allowedOf(page), writes: this.#validOnly(writes) };
     const { baseTime } = log;
-    const isRepaired = comparisons.take(peer, request.compare, { ...comparison, ...allowed }, batch.seen);
+    const { compare } = request;
+    const isRepaired = log.silent.during(() =>
+      comparisons.take(peer, compare, { ...comparison, ...allowed }, batch.seen),
+    );
+    if (isRepaired && allowed) log.abandoned.add(this.#unclaimedIn(allowed.page.entries, batch));
     // A page that repairs nothing may still turn a logged put into a base. If a restart then lost the new base time, peers
     // would refuse this replica's snapshots for having a write beyond it.
     if (isRepaired || log.baseTime !== baseTime) save();
     return outcome;
   }
 
+  #mergePage(peer: ReplicaId, batch: PullBatch<Op>, page: SnapshotPage<Op>, base: VersionVector): Integrated {
+    const { log, incoming, transfers, restricted, save } = this.#parts;
+    const merge = (): Integrated => incoming.mergePage(peer, batch, page, base);
+    const unclaimed = this.#unclaimedIn(page.entries, batch);
+    const isRefill = restricted.isAccepted(peer) || transfers.refilledBy(peer).length > 0;
+    if (unclaimed.size === 0 && !isRefill) return merge();
+
+    // The claim at the end of this transfer will not cover all that the page changes.
+    const outcome = log.silent.during(merge);
+    if (incoming.awaited?.from === batch.from) log.abandoned.add(unclaimed);
+    save();
+    return outcome;
+  }
+
+  /** Covers the writes in a peer's bases that neither side claims. The peer has them from a part of another snapshot. */
+  #unclaimedIn(bases: readonly Write<Op>[], { seen, formerStamps, recovered }: PullBatch<Op>): VersionVector {
+    if (recovered === undefined) return new VersionVector();
+    const claimed = seen.join(formerStamps).join(this.#parts.log.seen);
+    return vectorOf(bases.flatMap(stampsOf).filter((stamp) => !claimed.includes(stamp)));
+  }
+
   #applyWrites(peer: ReplicaId, batch: PullBatch<Op>, base: VersionVector): Integrated {
-    const { transfers, log, editions, retention, restricted, incoming, save } = this.#parts;
+    const { transfers, log, editions, retention, restricted, incoming, senders, save } = this.#parts;
     const { writes } = batch;
     incoming.interrupted(peer);
     const isAccepted = restricted.isAccepted(peer);
     this.#isRefillShort ||= isAccepted && writes.some((write) => this.#isPassedOver(write));
-    log.insertAllReceived(this.#validOnly(writes), {
+    const receipt = {
       isRepair: isAccepted || transfers.refilledBy(peer).length > 0,
       unrecorded: editions.isMixed ? batch.seen : null,
       paged: incoming.paged,
-    });
+    };
+    const insert = (): void => log.insertAllReceived(this.#validOnly(writes), receipt);
+    if (receipt.isRepair) log.silent.during(insert);
+    else insert();
+
     const first = writes.find((stamp) => !log.seen.includes(stamp));
     const mustStoreArrival = first !== undefined && retention.arrived(first.acceptTime);
     if (!batch.more) return this.#finish(peer, batch, mustStoreArrival);
@@ -203,9 +256,25 @@ export class Integration<Op, Value> {
     // As a member, the origin holds back the compaction of these writes until it has sent the rest.
     if (first !== undefined)
       for (const [origin] of received.entries()) if (batch.seen.has(origin)) log.addMember(origin);
-    transfers.advance(peer, { received, target: batch.seen });
+    for (const [origin] of base.missing(received)?.entries() ?? []) senders.received(origin, batch.from);
+    // A correction may have cut the peer's vector.
+    const target = batch.target?.meet(batch.seen) ?? batch.seen;
+    transfers.advance(peer, { received, target });
+    const fresh = batch.reachesTarget === true && this.#claimTarget(batch, target);
     save();
-    return ASK_AGAIN;
+    return fresh ? { ...ASK_AGAIN, fresh } : ASK_AGAIN;
+  }
+
+  /** Claims a pinned target in the middle of a transfer. The report and the refilled gaps wait for its end. */
+  #claimTarget(batch: PullBatch<Op>, target: VersionVector): boolean {
+    const { log, gaps, corrections, incoming } = this.#parts;
+    if (batch.formerStamps !== undefined) log.formerStamps.merge(batch.formerStamps);
+    incoming.synced();
+    gaps.claiming(log.seen, target, batch.gaps ?? [], formerStampsIn({ ...batch, seen: target }));
+    const fresh = incoming.claim(target);
+    corrections.dropRepeated(incoming.merged);
+    incoming.pullEnded(batch.from);
+    return fresh;
   }
 
   /** Completes a transfer, and claims the peer's vector. An idle link must not write, so it saves only after a change. */

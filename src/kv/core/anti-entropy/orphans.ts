@@ -7,6 +7,7 @@ import type { Membership } from '../membership/membership.js';
 import { iterable } from '../model/sequences.js';
 import { VersionVector } from '../model/version-vector.js';
 import type { IncomingSnapshot } from './incoming-snapshot.js';
+import type { LostSenders } from './lost-senders.js';
 import type { Transfers } from './transfers.js';
 
 /*
@@ -22,12 +23,13 @@ interface OrphansParts<Op, Value> {
   readonly retention: Retention;
   readonly transfers: Transfers;
   readonly incoming: IncomingSnapshot<Op, Value>;
+  readonly senders: LostSenders;
   readonly save: () => void;
 }
 
 /** Claims the writes of interrupted transfers that no peer will complete. */
 export function claimOrphans<Op, Value>(parts: OrphansParts<Op, Value>, stable: number, overdue: number): void {
-  const { self, log, members, transfers, retention, gaps, incoming, save } = parts;
+  const { self, log, members, transfers, retention, gaps, incoming, senders, save } = parts;
   // The snapshot of that transfer may still lack earlier writes.
   if (incoming.awaited !== null) return;
   const orphans = new VersionVector();
@@ -39,7 +41,7 @@ export function claimOrphans<Op, Value>(parts: OrphansParts<Op, Value>, stable: 
     if (first <= claimed || origin === self) continue;
     // Every member attests a later time without these writes, or has reported since their origin ended.
     const isAbandoned = first <= stable || (stable > 0 && members.hasEnded(origin));
-    if (!isAbandoned) {
+    if (!isAbandoned && !senders.isRetiredSourceOf(origin)) {
       const hasArrivedWithinHorizon = first > overdue || log.first(origin, overdue) !== undefined;
       if (hasArrivedWithinHorizon) continue;
     }

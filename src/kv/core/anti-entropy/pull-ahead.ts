@@ -8,6 +8,8 @@ export function pullAhead<Op>(request: PullRequest, batch: PullBatch<Op>): PullR
   const { more, store, resumed, writes, seen } = batch;
   // The starts are sent once.
   if (!more || request.report || request.wantsStarts === true) return null;
+  // The next request claims the target.
+  if (batch.reachesTarget === true) return null;
   if (store !== null) {
     const { time, upTo } = store;
     return upTo === null ? null : { ...request, store: { time, after: upTo } };
@@ -17,7 +19,7 @@ export function pullAhead<Op>(request: PullRequest, batch: PullBatch<Op>): PullR
   received.raiseTo(writes);
   // The batch will be refused, and may name more origins than a request has room for.
   if (received.size > base.sizeWith(seen)) return null;
-  return { ...request, resume: { received, target: seen } };
+  return { ...request, resume: { received, target: batch.target ?? seen } };
 }
 
 /** True if the reply to `ahead` also answers `next`: `ahead` claims nothing that `next` does not. */

@@ -5,6 +5,7 @@ import type { Corrections } from '../editions/corrections.js';
 import { featuresOf } from '../editions/peer-editions.js';
 import type { Skips } from '../editions/skips.js';
 import { stampsOf } from '../keys/summary.js';
+import { buildBatch } from '../log/batch.js';
 import type { Gaps } from '../log/gaps.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Membership } from '../membership/membership.js';
@@ -22,6 +23,9 @@ import { SnapshotPin } from './snapshot-pin.js';
 import { buildPage } from './snapshot-transfer.js';
 
 type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
+
+/** The writes of a batch, and how its transfer continues. */
+type Writes<Op> = Pick<PullBatch<Op>, 'writes' | 'more' | 'target' | 'reachesTarget'>;
 
 interface ResponderParts<Op, Value> {
   readonly self: Origin;
@@ -44,7 +48,7 @@ interface ResponderParts<Op, Value> {
   readonly save: () => void;
 }
 
-/** The responder's side of a pull. It keeps no state about the requester. */
+/** The responder's side of a pull. It needs no state about the requester. */
 export class Responder<Op, Value> {
   readonly #parts: ResponderParts<Op, Value>;
   readonly pin = new SnapshotPin();
@@ -79,7 +83,8 @@ export class Responder<Op, Value> {
     // takes them, so it gets the pages although this replica may have compacted nothing itself.
     const isPaged = log.isAheadOf(known) || (log.baseTime > 0 && asksForEverything(request));
     const store = isPaged ? this.#page(request, now) : null;
-    const { writes, more } = isPaged ? { writes: [], more: true } : log.nextBatch(known, request);
+    const next: Writes<Op> = isPaged ? { writes: [], more: true } : this.#nextWrites(request, known);
+    const { writes, more } = next;
     const last = writes.at(-1);
     assert(last === undefined || log.seen.includes(last), 'invariant 1: only claimed writes are served');
     // An estimate for the progress of a transfer, with its first batch.
@@ -100,11 +105,46 @@ export class Responder<Op, Value> {
       report,
       edition: EDITION,
     };
+    if (next.target !== undefined) Object.assign(batch, next);
     if (compare !== undefined && !more && incoming.awaited === null) {
       batch.comparison = comparisons.answer(compare, clock.timeOfDay(now), now);
     }
     this.#announce(batch, request, now);
     return batch;
+  }
+
+  /** The next writes that `known` does not cover. A transfer of several batches first completes its pinned target. */
+  #nextWrites(request: PullRequest, known: VersionVector): Writes<Op> {
+    const { log } = this.#parts;
+    const { from, resume, seen } = request;
+    // A bundle is imported whole, so a claim in its middle has no use.
+    if (from === NOBODY) return log.nextBatch(known, request);
+
+    const peer = replicaIdOf(from);
+    const pin = log.pins.use(peer);
+    if (pin !== undefined && resume !== null && !pin.target.dominates(log.seen)) {
+      const { target } = pin;
+      // Earlier batches and pages omit writes in favour of others, and the target must cover all of those.
+      const isCovering = target.dominates(resume.target) && target.dominates(log.baseVector);
+      if (isCovering && seen.dominates(pin.claimed) && pin.state === this.#announcedState) {
+        const { writes, more } = buildBatch(pin, target, known, request, log.order, (write) => log.bytesOf(write));
+        if (writes.length > 0) return { writes, more: true, target, reachesTarget: !more };
+      }
+    }
+
+    const next = log.nextBatch(known, request);
+    // The last batch may be lost, so the pin stays until a request shows that it has arrived.
+    const isLong = next.more || (resume !== null && next.writes.length > 0);
+    if (isLong) log.pins.pin(peer, log.seen.clone(), seen, this.#announcedState);
+    else log.pins.release(peer);
+    return next;
+  }
+
+  /** Changes with the announcements that a requester adopts together with a claim. */
+  get #announcedState(): string {
+    const { log, gaps, corrections } = this.#parts;
+    const ranges = gaps.all.map(({ origin, after, upTo }) => `${origin} ${after} ${upTo}`);
+    return `${log.timelines.forks.length} ${corrections.all.length} ${log.formerStamps} ${ranges}`;
   }
 
   #report(now: number, isReadOnly: boolean): Report {

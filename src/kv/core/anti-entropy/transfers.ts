@@ -1,6 +1,7 @@
 import type { Origin, ReplicaId } from '../../../base/ids.js';
 import { beforeGaps } from '../log/gaps.js';
-import type { Gap, Resume } from '../messages/messages.js';
+import type { Gap } from '../messages/gap.js';
+import type { Resume } from '../messages/messages.js';
 import type { VersionVector } from '../model/version-vector.js';
 import { isAskedTooNarrowly } from '../restricted/trust.js';
 
@@ -8,7 +9,7 @@ import { isAskedTooNarrowly } from '../restricted/trust.js';
 export interface TransferProgress {
   /** Every write up to here is held, or was replaced by one that is held or still to come under `target`. */
   readonly received: VersionVector;
-  /** The `seen` of the last reply. */
+  /** The `target` of the last reply, or else its `seen`. */
   readonly target: VersionVector;
 }
 
@@ -32,9 +33,16 @@ export class Transfers {
   #latest: TransferProgress | null;
   readonly #isRestricted: (peer: ReplicaId) => boolean;
   readonly #save: () => void;
+  readonly #onReset: () => void;
 
   /** `save` stores `latest`. Transfers from restricted peers are partial, so they are never resumed with another. */
-  constructor(resume: TransferProgress | null, isRestricted: (peer: ReplicaId) => boolean, save: () => void) {
+  constructor(
+    resume: TransferProgress | null,
+    isRestricted: (peer: ReplicaId) => boolean,
+    save: () => void,
+    onReset: () => void,
+  ) {
+    this.#onReset = onReset;
     this.#save = save;
     this.#interrupted = resume;
     this.#latest = resume;
@@ -115,6 +123,7 @@ export class Transfers {
 
   /** Discards all progress, also the stored one, because some received writes were removed. */
   reset(): void {
+    this.#onReset();
     this.#active.clear();
     this.#interrupted = null;
     if (this.#latest === null) return;

@@ -8,8 +8,8 @@ import type { IncomingSnapshot } from './incoming-snapshot.js';
 const SEARCHED_KEYS_MAX = 1_024;
 
 /**
- * For each origin, the last write that an unfinished transfer has left here; null if there is none. Reads show these
- * writes, but only claimed ones are served to others (invariant 1).
+ * For each origin, the last write that an unfinished transfer has left here; null if there is none. Only claimed
+ * writes are served to others (invariant 1). Reads hide the rest too, unless they are in merged snapshot pages.
  */
 export function unclaimedOf<Op, Value>(
   log: WriteLog<Op, Value>,

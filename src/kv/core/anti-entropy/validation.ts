@@ -140,6 +140,7 @@ export function checkBatch<Op, Value>(
   if (batch.resumed && request.resume !== null && !batch.seen.dominates(request.resume.target)) {
     return broken('resumes a transfer that its vector does not dominate');
   }
+  if (!hasSoundTarget(batch, request)) return broken('has a target that does not fit its transfer');
   if (batch.store !== null && (batch.writes.length > 0 || !batch.more)) {
     return broken('has both writes and a snapshot page, or ends with a page');
   }
@@ -177,6 +178,14 @@ export function checkBatch<Op, Value>(
     previous = write;
   }
   return checkStamps(batch.writes, log, broken);
+}
+
+/** True unless the batch has a pinned target that the requester could not claim at its end. */
+function hasSoundTarget<Op>(batch: PullBatch<Op>, { resume }: PullRequest): boolean {
+  const { target, seen, resumed, more, store } = batch;
+  if (target === undefined) return batch.reachesTarget !== true;
+  const continuesLog = resumed && more && store === null && resume !== null && target.dominates(resume.target);
+  return continuesLog && seen.dominates(target) && seen.sizeWith(target) === seen.size;
 }
 
 /** Checks that several writes with one stamp are the parts of a batch as a replica would accept it. */

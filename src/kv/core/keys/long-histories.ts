@@ -3,10 +3,11 @@ import { LruCache } from '../../../base/lru-cache.js';
 import { withdrawsCopies } from '../editions/resubmitted.js';
 import { countEarlier, type History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
-import { CORE_LIMITS, type CoreLimits } from '../model/limits.js';
+import { CORE_LIMITS, type CoreLimits, WRITE_BYTES } from '../model/limits.js';
 import type { VersionVector } from '../model/version-vector.js';
 import { isMoved, type Write } from '../model/write.js';
 import type { KeyEntry, ReplicaStorage } from '../ports/storage.js';
+import { ClaimedHistory } from './claimed-history.js';
 import { isSuperseded, mayBeOverruled, setsValue } from './effects.js';
 import { HistoryIndex } from './history-index.js';
 import {
@@ -42,6 +43,8 @@ interface Cached<Op, Value> {
   savePoints: SavePoints<Op, Value>;
   /** True if all writes can simply be applied to the base; null until that is next needed. */
   followsBase: boolean | null;
+  /** The history without its hidden writes, with a cache of its own and its size; null until a read meets such writes. */
+  claimed: { readonly history: ClaimedHistory<Op>; readonly long: LongHistories<Op, Value>; bytes: number } | null;
   /** The size that the cache has recorded. */
   bytes: number;
 }
@@ -83,6 +86,34 @@ export class LongHistories<Op, Value> {
   readEntry(key: string, entry: KeyEntry<Op>): ValueUnder<Op, Value> {
     if (viewOf(entry).length >= this.#longMin) return this.read(key);
     return this.cachedValueOf(key) ?? this.#noted(key, foldHistory(entry.base, entry.history, this.#rules));
+  }
+
+  /** Like `readEntry`, with only the writes that `seen` covers. None of them may read a key with hidden writes. */
+  readClaimed(key: string, entry: KeyEntry<Op>, seen: VersionVector): ValueUnder<Op, Value> {
+    const view = viewOf(entry);
+    const cached = view.length < this.#longMin ? null : this.#of(key);
+    if (cached === null) {
+      if (this.beyond(key, view, seen).length === 0) return this.readEntry(key, entry);
+      const claimed = entry.history.filter((write) => seen.includes(write));
+      return foldHistory(entry.base, claimed, this.#rules);
+    }
+    if (seen.dominates(cached.index.latest)) {
+      cached.claimed = null;
+      return this.read(key);
+    }
+
+    if (cached.claimed?.history.matches(seen) !== true) {
+      const history = new ClaimedHistory<Op>();
+      const source = { history: () => history.writes, view: () => history.writes, base: () => this.#storage.base(key) };
+      cached.claimed = { history, long: new LongHistories(source, this.#rules), bytes: 0 };
+    }
+    const { claimed } = cached;
+    claimed.history.extend(view, seen, (write, position) => {
+      claimed.long.inserted(write, position);
+      claimed.bytes += WRITE_BYTES + this.#rules.machine.sizeOf(write.operation);
+    });
+    this.#weigh(key, cached);
+    return claimed.long.read(key);
   }
 
   /** The cached value of the key; undefined if there is none. */
@@ -243,6 +274,7 @@ export class LongHistories<Op, Value> {
     if (this.#folded.size > 0) this.#folded.delete(key);
     const cached = this.#cache.peek(key);
     cached?.savePoints.forget(position);
+    if (cached?.claimed != null && position < cached.claimed.history.examined) cached.claimed = null;
     if (cached !== undefined && position <= 0) cached.followsBase = null;
     return cached;
   }
@@ -252,7 +284,13 @@ export class LongHistories<Op, Value> {
     if (cached === undefined) {
       if (this.#storage.view(key).length < this.#longMin) return null;
       const index = new HistoryIndex(() => this.#storage.view(key), this.#rules);
-      cached = { index, savePoints: new SavePoints(this.#limits.savePointGap), followsBase: null, bytes: 0 };
+      cached = {
+        index,
+        savePoints: new SavePoints(this.#limits.savePointGap),
+        followsBase: null,
+        claimed: null,
+        bytes: 0,
+      };
       this.#cache.set(key, cached, 0);
       this.#weigh(key, cached);
     }
@@ -364,7 +402,7 @@ export class LongHistories<Op, Value> {
   }
 
   #weigh(key: string, cached: Cached<Op, Value>): void {
-    const bytes = key.length + cached.index.bytes + cached.savePoints.bytes;
+    const bytes = key.length + cached.index.bytes + cached.savePoints.bytes + (cached.claimed?.bytes ?? 0);
     if (bytes !== cached.bytes) this.#cache.resize(key, bytes);
     cached.bytes = bytes;
   }

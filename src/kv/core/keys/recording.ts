@@ -324,8 +324,8 @@ function hasWon<Op, Value>(known: Known<Op>, position: number, rules: KeyRules<O
 }
 
 /**
- * The writes that a chain of unclaimed writes, from `last` backwards, was written over. Reads show the writes of an
- * unfinished transfer, but conflicts are listed among claimed writes, where the chain may be missing.
+ * The writes that a chain of unclaimed writes, from `last` backwards, was written over. A device may have seen them
+ * at another server, but conflicts are listed among claimed writes, where the chain may be missing.
  */
 function predecessorsOfUnclaimed<Op, Value>(
   log: Log<Op, Value>,

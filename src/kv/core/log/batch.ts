@@ -17,7 +17,7 @@ const BATCH_BYTES_MAX = 4 * 1024 * 1024;
  * cost is proportional to the missing writes. Writes with one stamp stay together: a vector covers all or none.
  */
 export function buildBatch<Op>(
-  storage: ReplicaStorage<Op>,
+  storage: Pick<ReplicaStorage<Op>, 'run'>,
   seen: VersionVector,
   base: VersionVector,
   limits: BatchLimits,

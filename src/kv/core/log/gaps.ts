@@ -1,8 +1,9 @@
 import { hashText } from '../../../base/hash.js';
 import { type Origin, originOf, quarantineIdOf, replicaIdOf } from '../../../base/ids.js';
-import type { Gap } from '../messages/messages.js';
+import type { Gap } from '../messages/gap.js';
 import { VersionVector } from '../model/version-vector.js';
 import type { AcceptStamp } from '../model/write.js';
+import type { AbandonedPages } from './abandoned-pages.js';
 
 /*
  * A peer omits a write that a later one has replaced, and sends the later one in its turn. If the transfer stops in
@@ -34,11 +35,16 @@ export function beforeGaps(seen: VersionVector, gaps: readonly Gap[]): VersionVe
   return whole;
 }
 
+type Abandoned = Pick<AbandonedPages<never>, 'vector' | 'has' | 'ranges'>;
+
 /** The ranges in which this replica may lack writes that it claims. Each origin has at most one. */
 export class Gaps {
   readonly #gaps = new Map<Origin, Gap>();
+  readonly #abandoned: Abandoned | null;
 
-  constructor(stored: readonly Gap[] = []) {
+  /** Sessions depend on the `abandoned` writes under their salvaged names too. */
+  constructor(stored: readonly Gap[] = [], abandoned: Abandoned | null = null) {
+    this.#abandoned = abandoned;
     for (const gap of stored) this.add(gap);
   }
 
@@ -48,6 +54,16 @@ export class Gaps {
 
   get isEmpty(): boolean {
     return this.#gaps.size === 0;
+  }
+
+  /** False if no write has a salvaged name. */
+  get renames(): boolean {
+    return !this.isEmpty || (this.#abandoned?.vector.size ?? 0) > 0;
+  }
+
+  /** The ranges of the writes that have salvaged names. */
+  get renamed(): readonly Gap[] {
+    return [...this.all, ...(this.#abandoned?.ranges ?? [])];
   }
 
   has({ origin, acceptTime }: AcceptStamp): boolean {
@@ -109,20 +125,25 @@ export class Gaps {
 
   /** The writes that a value depends on, with those in gaps under their salvaged names. */
   basisOf(stamp: AcceptStamp, basis: VersionVector | null): VersionVector | null {
+    if (!this.renames) return basis;
     const all = basis ?? new VersionVector([[stamp.origin, stamp.acceptTime]]);
-    if (this.within(all) === null && !this.has(stamp)) return basis;
-    return this.#renamed([...all.entries(), [stamp.origin, stamp.acceptTime]]);
+    const entries = [...all.entries(), [stamp.origin, stamp.acceptTime] as const];
+    const isRenamed = (it: AcceptStamp): boolean => this.has(it) || this.#abandoned?.has(it) === true;
+    return entries.some(([origin, acceptTime]) => isRenamed({ origin, acceptTime })) ? this.#renamed(entries) : basis;
   }
 
   /** Returns the vector with its writes in gaps under their salvaged names. */
   salvaged(vector: VersionVector): VersionVector {
-    return this.isEmpty ? vector : this.#renamed(vector.entries());
+    return this.renames ? this.#renamed(vector.entries()) : vector;
   }
 
   #renamed(entries: Iterable<readonly [Origin, number]>): VersionVector {
     const renamed = new VersionVector();
     for (const [origin, acceptTime] of entries) {
-      renamed.raise(this.has({ origin, acceptTime }) ? salvagedOf(origin) : origin, acceptTime);
+      // Pages come in key order, so a replica that has a later write of them may lack this one. It must have reached as far.
+      if (this.#abandoned?.has({ origin, acceptTime }) === true)
+        renamed.raise(salvagedOf(origin), this.#abandoned.vector.get(origin));
+      else renamed.raise(this.has({ origin, acceptTime }) ? salvagedOf(origin) : origin, acceptTime);
     }
     return renamed;
   }

@@ -8,8 +8,8 @@ import { ConflictIndex } from '../conflicts/conflict-index.js';
 import { Ledger } from '../conflicts/ledger.js';
 import { isInCausalOrder } from '../editions/resubmitted.js';
 import { Dependencies } from '../keys/dependencies.js';
-import { yieldsTo } from '../keys/effects.js';
-import { foldHistory, positionOf, type ValueUnder, viewOf } from '../keys/key-history.js';
+import { isSuperseded, yieldsTo } from '../keys/effects.js';
+import { foldHistory, positionOf, type ValueUnder } from '../keys/key-history.js';
 import { LongHistories } from '../keys/long-histories.js';
 import { isOverruledByBase, overruled, tombstoneOf } from '../keys/overruling.js';
 import { isEvidence, isPrunedOnArrival, overwrittenSince, replacedBatch, replacedSince } from '../keys/pruning.js';
@@ -32,8 +32,11 @@ import {
   withCausality,
 } from '../model/write.js';
 import type { KeyEntry, ReplicaStorage } from '../ports/storage.js';
+import { AbandonedPages } from './abandoned-pages.js';
 import { type BatchLimits, buildBatch } from './batch.js';
 import { MissingProcedures } from './missing-procedures.js';
+import { PinnedTargets } from './pinned-targets.js';
+import { SilentChanges } from './silent-changes.js';
 import { Timelines } from './timelines.js';
 
 /** The estimated overhead of a write in a batch, in bytes. */
@@ -130,6 +133,10 @@ export class WriteLog<Op, Value> {
   readonly baseVector: VersionVector;
   /** Grows whenever received writes are claimed. */
   claims = 0;
+  readonly abandoned: AbandonedPages<Op>;
+  readonly pins: PinnedTargets<Op>;
+  readonly silent: SilentChanges<Op, Value> = new SilentChanges(this);
+  readonly isClaimed = (stamp: AcceptStamp): boolean => this.seen.includes(stamp);
 
   constructor(storage: ReplicaStorage<Op>, given: KeyRules<Op, Value>, options: Partial<WriteLogOptions> = {}) {
     const { order } = given;
@@ -158,6 +165,8 @@ export class WriteLog<Op, Value> {
     this.trails = new TrailBudget(this, stored?.trailBytes ?? 0);
     this.ledger = new Ledger(this, uptime);
     this.conflicts = new ConflictIndex(this, stored?.judged);
+    this.abandoned = new AbandonedPages(this.archive, this.seen);
+    this.pins = new PinnedTargets(storage, this.limits.pinnedBytesMax, (write) => this.bytesOf(write));
   }
 
   /** The accept time up to which the log is empty. */
@@ -191,26 +200,24 @@ export class WriteLog<Op, Value> {
     };
   }
 
+  /** The result of all writes on the key, including those that are hidden because they are not claimed. */
   read(key: string): ValueUnder<Op, Value> {
     return this.#noted(key, this.histories.read(key));
   }
 
   /**
-   * The value for multi-key reads, without the batch parts that `seen` does not cover. A claimed batch shows all its
-   * parts or their replacements. An unclaimed one may lack parts that writes still in transit have replaced.
+   * The value that clients are shown: the result of the writes that `seen` covers. An unfinished transfer may lack a write
+   * or a part of a batch whose replacement is still in transit, so no session can depend on its writes (invariant 1).
    */
-  readTogether(key: string, seen: VersionVector): ValueUnder<Op, Value> {
+  readClaimed(key: string, seen = this.seen): ValueUnder<Op, Value> {
     return this.readEntry(key, this.entryOf(key), seen);
   }
 
-  /** Like `readTogether`, for a caller that has the key's entry. */
+  /** Like `readClaimed`, for a caller that has the key's entry. */
   readEntry(key: string, entry: KeyEntry<Op>, seen: VersionVector): ValueUnder<Op, Value> {
-    const isShown = (write: Write<Op>): boolean => write.part !== true || seen.includes(write);
-    if (
-      this.histories.beyond(key, viewOf(entry), seen).every(isShown) &&
-      !(this.readsOthers(key) && this.hasBeyond(seen))
-    )
-      return this.#noted(key, this.histories.readEntry(key, entry));
+    if (!this.readsOthers(key)) return this.#noted(key, this.histories.readClaimed(key, entry, seen));
+    if (!this.hasBeyond(seen)) return this.#noted(key, this.histories.readEntry(key, entry));
+    const isShown = (write: Write<Op>): boolean => seen.includes(write);
     return foldHistory(entry.base, entry.history.filter(isShown), this.rulesUnder(isShown));
   }
 
@@ -328,6 +335,7 @@ export class WriteLog<Op, Value> {
     if (!this.seen.lower(origin, acceptTime)) return;
     this.#storage.lowerSeen(origin, acceptTime);
     this.conflicts.reset();
+    this.pins.releaseOutdated(null);
   }
 
   /** The part of a session's needs that is neither claimed nor replaced; null if there is none. */
@@ -355,14 +363,25 @@ export class WriteLog<Op, Value> {
     const known = {
       base: this.baseTime === 0 ? null : this.baseOrTombstone(key),
       history,
-      // Reads show the writes of an unfinished transfer too.
-      includes: isAny,
-      takesEffect: (position: number): boolean => this.histories.takesEffect(key, position),
+      // Reads hide the writes of an unfinished transfer, so overwriting one is a conflict.
+      includes: this.isClaimed,
+      takesEffect: (position: number): boolean => this.#takesEffectForReads(key, position),
       keptUpTo: Math.min(this.ledger.ownWritesKeptUpTo(write), acceptTime - 1),
       othersAfter: index === null ? undefined : Math.max(index.lastOperation, index.clients.get(write.client).last),
       releases: history.length > 1 && this.#mayHaveLargeValue(key, history),
     };
     return withCausality(write, causalityOf(this, known, write, Math.min(after, acceptTime)));
+  }
+
+  /** Reads show a retry while its first copy is hidden, so a writer has then seen it take effect. */
+  #takesEffectForReads(key: string, position: number): boolean {
+    if (this.histories.takesEffect(key, position)) return true;
+    const history = this.storage.view(key);
+    const write = history.at(position) as Write<Op>;
+    if (!this.isClaimed(write) || this.histories.beyond(key, history, this.seen).length === 0) return false;
+
+    const claimed = this.storage.history(key).filter(this.isClaimed);
+    return !isSuperseded(claimed, positionOf(claimed, write, this.order), this.rules);
   }
 
   /** Like `accept`, for writes that have their metadata. */
@@ -614,6 +633,7 @@ export class WriteLog<Op, Value> {
   /** Notes that compaction has removed the oldest writes. */
   truncated(): void {
     this.#isOldestStale = true;
+    this.pins.releaseOutdated(this.baseVector);
   }
 
   /** The first write of `origin` after the accept time `after`. */
@@ -678,8 +698,15 @@ export class WriteLog<Op, Value> {
     const { positions: places, unclaimed } = replacedSince(this.storage.view(key), from, this, this.rules, since);
     for (const position of places) {
       const write = this.storage.view(key).at(position) as Write<Op>;
-      if (write.part !== true) this.remove(key, position);
-      else for (const part of replacedBatch(this, write)) this.drop(part);
+      if (write.part !== true) {
+        this.pins.pruning(write);
+        this.remove(key, position);
+        continue;
+      }
+      for (const part of replacedBatch(this, write)) {
+        this.pins.pruning(part);
+        this.drop(part);
+      }
     }
     if (unclaimed !== null) this.#noteReceived(key, unclaimed);
     this.#dropValues(key, from);
@@ -693,6 +720,7 @@ export class WriteLog<Op, Value> {
     if (positions.length === 0 || !this.options.areMembersCurrent()) return;
     for (const position of positions) {
       const write = this.storage.view(key).at(position) as Write<Op>;
+      this.pins.pruning(write);
       this.exchange({ ...write, operation: this.rules.machine.emptied(write.operation), valueDropped: true }, position);
     }
   }
@@ -736,8 +764,4 @@ export class WriteLog<Op, Value> {
       this.#pruneKey(write.key, write.acceptTime, Math.max(first, write.keepsOwnWritesUpTo ?? 0));
     else this.#dropValues(write.key, write.acceptTime);
   }
-}
-
-function isAny(): boolean {
-  return true;
 }

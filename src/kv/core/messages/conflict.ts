@@ -1,5 +1,6 @@
 import type { VersionVector } from '../model/version-vector.js';
 import type { AcceptStamp } from '../model/write.js';
+import type { Gap } from './gap.js';
 import type { WriteName } from './history.js';
 import type { MissingReply } from './missing.js';
 
@@ -73,6 +74,8 @@ export type ConflictsReply<Op> =
       readonly more: boolean;
       /** The number of conflicts on this page and the following ones. Absent if it is not known yet. */
       readonly total?: number;
+      /** The ranges of the writes on which a session depends under their salvaged names; absent: none. */
+      readonly gaps?: readonly Gap[];
     }
   | MissingReply;
 

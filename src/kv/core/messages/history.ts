@@ -1,6 +1,7 @@
 import type { ClientId } from '../../../base/ids.js';
 import type { VersionVector } from '../model/version-vector.js';
 import type { AcceptStamp } from '../model/write.js';
+import type { Gap } from './gap.js';
 import type { MissingReply } from './missing.js';
 
 /** Asks for the writes on a key that a replica still holds. */
@@ -53,6 +54,8 @@ export type HistoryReply<Op> =
       readonly more: boolean;
       /** As in `AbsentKey`, if the key is absent. No page shows a compacted delete. */
       readonly basis?: VersionVector;
+      /** The ranges of the writes on which a session depends under their salvaged names; absent: none. */
+      readonly gaps?: readonly Gap[];
     }
   | MissingReply;
 

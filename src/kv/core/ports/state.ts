@@ -1,5 +1,6 @@
 import type { Origin } from '../../../base/ids.js';
-import type { ClockSkip, Correction, Fork, Gap, Horizon, Resume, SnapshotCursor } from '../messages/messages.js';
+import type { Gap } from '../messages/gap.js';
+import type { ClockSkip, Correction, Fork, Horizon, Resume, SnapshotCursor } from '../messages/messages.js';
 import type { VersionVector } from '../model/version-vector.js';
 import type { AcceptClockState } from '../time/clock.js';
 import type { TimeOfDayState } from '../time/time-of-day.js';

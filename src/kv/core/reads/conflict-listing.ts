@@ -57,7 +57,8 @@ export class Conflicts<Op, Value> {
     if (!log.conflicts.refresh(prefix, JUDGED_KEYS_MAX)) return emptyReply(from, true);
     const end = (from.after === null ? log.seen : from.target).join(told);
     const { all } = log.conflicts;
-    const isNew = (listed: Listed): boolean => listed.key.startsWith(prefix) && !this.#isCovered(listed, told);
+    const isNew = (listed: Listed): boolean =>
+      listed.key.startsWith(prefix) && !this.#isCovered(listed, told) && !this.#isHidden(listed);
     const start = countBefore(all.length, (at) => this.#isPassed(all[at] as Listed, from));
     const left = all.filter((listed, at) => at >= start && isNew(listed));
     const total = left.reduce((count, { key }) => count + Number(!isReservedKey(key)), 0);
@@ -78,6 +79,14 @@ export class Conflicts<Op, Value> {
     }
     const cursor = { told: end, target: log.seen.clone(), after: null };
     return { kind: 'conflicts', conflicts, cursor, more: !end.dominates(log.seen), total };
+  }
+
+  /** The ledger judges a write against its key's base on arrival, but sessions learn of the write only with its claim. */
+  #isHidden({ key, lost, winner }: Listed): boolean {
+    const { log } = this.#parts;
+    return [lost, winner].some(
+      (it) => it !== null && !log.isClaimed(it.stamp) && log.get({ key, ...it.stamp }) !== undefined,
+    );
   }
 
   /** True if the conflict was reported to a cursor that has covered these writes. */

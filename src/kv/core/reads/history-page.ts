@@ -12,7 +12,7 @@ const BYTES_MAX = 1024 * 1024;
 
 type Page<Op> = Extract<HistoryReply<Op>, { kind: 'history' }>;
 
-/** Returns a page of the retained writes on a key, each with its outcome as of `asOf`. */
+/** Returns a page of the retained, claimed writes on a key, each with its outcome as of `asOf`. */
 export function historyPage<Op, Value>(
   log: WriteLog<Op, Value>,
   request: Omit<HistoryRequest, 'needs'>,
@@ -52,9 +52,13 @@ function pageOf<Op, Value>(
   stageOf: (stamp: AcceptStamp) => Stage,
   asOf: number,
 ): Page<Op> {
-  const { storage, order, rules } = log;
+  const { storage, order, seen } = log;
   const base = storage.base(key);
-  const history = storage.history(key);
+  const all = storage.history(key);
+  const hides = log.readsOthers(key) ? log.hasBeyond(seen) : log.histories.beyond(key, all, seen).length > 0;
+  const history = hides ? all.filter(log.isClaimed) : all;
+  const rules = hides ? log.rulesUnder(log.isClaimed) : log.rules;
+
   const asked = only ?? after;
   const index = asked === null ? 0 : positionOf(history, asked, order);
   const isThere = index < history.length && asked !== null && order(history[index] as Write<Op>, asked) === 0;
@@ -72,7 +76,7 @@ function pageOf<Op, Value>(
   const from = only === null && isThere ? index + 1 : index;
   const most = only === null ? Math.min(writesMax, WRITES_MAX) : Number(isThere);
   const to = Math.min(from + most, history.length);
-  const window = windowOf(log, key, from, to);
+  const window = hides ? { base, writes: history, start: 0, allEffective: false } : windowOf(log, key, from, to);
   const outcomes = outcomesOf(window.base, window.writes, rules, { asOf, allEffective: window.allEffective });
   const writes: PastWrite<Op>[] = [];
   let bytes = 0;

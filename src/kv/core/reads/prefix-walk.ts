@@ -74,12 +74,13 @@ export class PrefixWalk<Op, Value> {
     told: VersionVector,
     upTo: VersionVector,
   ): Generator<KeyTrace<Op>, undefined> {
-    const { storage, archive, ledger, order, seen, formerStamps } = this.#log;
+    const { storage, archive, ledger, order, seen, formerStamps, abandoned } = this.#log;
     // Writes that were recovered from a hub are never claimed. The claim that ends a recovery stands for them.
     const hasRecovery = [...(told.missing(upTo)?.entries() ?? [])].some(([it]) => isQuarantineId(replicaIdOf(it)));
     const isRecovered = (stamp: AcceptStamp): boolean => !seen.includes(stamp) && formerStamps.includes(stamp);
     const isNew = (stamp: AcceptStamp): boolean => upTo.includes(stamp) && !told.includes(stamp);
-    const isNewInBase = (stamp: AcceptStamp): boolean => isNew(stamp) || (hasRecovery && isRecovered(stamp));
+    const isNewInBase = (stamp: AcceptStamp): boolean =>
+      isNew(stamp) || (hasRecovery && isRecovered(stamp)) || (told.size === 0 && abandoned.has(stamp));
     const latest = upTo.highestTime();
     // A watch that has received nothing needs neither deletes nor overwritten writes.
     const isResumed = told.highestTime() > 0;
@@ -93,7 +94,8 @@ export class PrefixWalk<Op, Value> {
       const end = countBefore(history.length, (at) => (history[at] as Write<Op>).acceptTime <= latest);
       const writes = history.slice(0, end).filter(isNew);
       const base = storage.base(key) ?? (isResumed ? archive.tombstone(key) : null);
-      const isWithin = base !== null && (upTo.includes(base) || told.includes(base) || isRecovered(base));
+      const isWithin =
+        base !== null && (upTo.includes(base) || told.includes(base) || isRecovered(base) || abandoned.has(base));
       // Merging two bases inexactly can change the value without adding a write.
       const isChanged = isWithin && (base.summary?.isInexact === true || stampsOf(base).some(isNewInBase));
       // A write that lost can still have changed the value: its retry, which was delivered, no longer takes effect.

@@ -26,7 +26,7 @@ type SavedValue<Value> = Lookup<Value> | Refused;
 interface Snapshot<Value> {
   readonly range: KeyRange;
   readonly reverse: boolean;
-  /** The version vector when the snapshot was taken. Parts of later batches are hidden. */
+  /** The version vector when the snapshot was taken. Writes that were claimed later are hidden. */
   readonly seen: VersionVector;
   /** The accept time against which values expire. */
   readonly asOf: number;
@@ -40,7 +40,7 @@ interface Snapshot<Value> {
 type Cut<Value> = Pick<Extract<ScanReply<Value>, { kind: 'page' }>, 'entries' | 'upTo' | keyof Omissions>;
 
 interface SnapshotParts<Op, Value> {
-  /** The current value of the key as of `asOf`, without the batch parts that `seen` does not cover. */
+  /** The current value of the key as of `asOf`, without the writes that `seen` does not cover. */
   readonly read: (key: string, seen: VersionVector, asOf: number) => SavedValue<Value>;
   /** The current version vector. */
   readonly seen: () => VersionVector;

@@ -46,6 +46,8 @@ export interface WatchesParts<Op, Value> {
   readonly absences: Absences<Op, Value>;
   /** True while this replica's claims have gaps. */
   readonly isBehind: () => boolean;
+  /** True while the bases may include pages of a snapshot that is not claimed yet. */
+  readonly hasUnclaimedBases: () => boolean;
   /** The time against which values expire. */
   readonly timeOfDay: (now: number) => number;
   /** Pauses compaction for a while. */
@@ -106,6 +108,8 @@ export class Watches<Op, Value> {
     // The claims have gaps until the replica has caught up.
     if (isBehind()) return replyOf([], cursor, false);
     const limits = { writesMax: Math.min(changesMax, CHANGES_MAX), bytesMax: BYTES_MAX };
+    // No vector covers the bases of an abandoned snapshot, but a watch from the start must deliver them.
+    if (cursor.told.size === 0 && log.abandoned.vector.size > 0) return this.#nextOfBase(prefix, cursor, limits, now);
     if (cursor.store === null && !log.isAheadOf(cursor.told)) return this.#nextOfLog(prefix, cursor.told, limits, now);
     if (isWithinFirstBatch(cursor)) return FIRST_BATCH_COMPACTED;
     return this.#nextOfBase(prefix, cursor, limits, now);
@@ -136,6 +140,11 @@ export class Watches<Op, Value> {
   get hasUnclaimed(): boolean {
     const { isBehind, log } = this.#parts;
     return isBehind() || log.hasBeyond(log.seen);
+  }
+
+  /** True if a claim may yield events without changing any key, so that a waiting watch must keep its own cursor. */
+  get awaitsClaims(): boolean {
+    return this.#parts.hasUnclaimedBases() || this.hasUnclaimed;
   }
 
   #nextOfLog(prefix: string, before: VersionVector, limits: BatchLimits, now: number): Reply<Value> {

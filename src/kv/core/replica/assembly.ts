@@ -1,5 +1,7 @@
+import type { Holding } from '../anti-entropy/holding.js';
 import { Integration } from '../anti-entropy/integration.js';
 import { KeyExchange } from '../anti-entropy/key-exchange.js';
+import { LostSenders } from '../anti-entropy/lost-senders.js';
 import { claimOrphans } from '../anti-entropy/orphans.js';
 import { Responder } from '../anti-entropy/responder.js';
 import type { SnapshotPin } from '../anti-entropy/snapshot-pin.js';
@@ -35,6 +37,7 @@ interface Steps<Op, Value> {
   readonly puller: Puller<Op, Value>;
   readonly server: PullServer<Op, Value>;
   readonly earlier: EarlierPeers<Op, Value>;
+  readonly holding: Holding<Op, Value>;
   readonly pin: SnapshotPin;
   readonly upkeep: Upkeep<Op, Value>;
   readonly incarnation: Incarnation<Op, Value>;
@@ -63,7 +66,7 @@ function createSteps<Op, Value>(
 ): Steps<Op, Value> {
   const { origin: self, terms, storage, trust = null, life = 0, runId = life } = config;
   const { log, clock, day, drift, members, delivery, retention, gaps, restricted } = state;
-  const { transfers, incoming, comparisons, editions, corrections, skips, store } = state;
+  const { transfers, held, incoming, comparisons, editions, corrections, skips, store } = state;
   const save = (): void => store.save();
   const uptime = (): number => retention.uptime;
   const keyCount = (): number => storage.keyCount;
@@ -87,7 +90,10 @@ function createSteps<Op, Value>(
     { vectors: () => incoming.ownVectors(), reset: () => incoming.reset() },
   );
   const earlier = new EarlierPeers({ self, clock, members, editions, corrections, skips, save });
+  const senders = new LostSenders({ members, uptime, haveAllReported: () => members.stable(clock.latest) > 0 });
   const integration = new Integration({
+    held,
+    senders,
     forks,
     earlier,
     self,
@@ -125,7 +131,7 @@ function createSteps<Op, Value>(
     save,
   });
   const { pin } = responder;
-  const orphaned = { self, log, members, gaps, retention, transfers, incoming, save };
+  const orphaned = { self, log, members, gaps, retention, transfers, incoming, senders, save };
   const policy = new CompactionPolicy({
     self,
     log,
@@ -160,6 +166,7 @@ function createSteps<Op, Value>(
     save,
   });
   const status = new ReplicaStatus({
+    held,
     self,
     log,
     clock,
@@ -201,6 +208,7 @@ function createSteps<Op, Value>(
       pin: (now) => pin.renew(now),
     }),
     puller: new Puller({
+      held,
       integration,
       undeliverable,
       self,
@@ -238,6 +246,7 @@ function createSteps<Op, Value>(
       accept,
     }),
     earlier,
+    holding: integration.holding,
     pin,
     upkeep: new Upkeep({ log, clock, day, drift, incoming, policy, pin, state: store }),
     incarnation,

@@ -1,6 +1,7 @@
 import { replicaIdOf } from '../../../base/ids.js';
 import { TIME_MAX } from '../../../base/limits.js';
 import { Comparisons } from '../anti-entropy/comparison.js';
+import { HeldTransfers } from '../anti-entropy/held-transfers.js';
 import { IncomingSnapshot } from '../anti-entropy/incoming-snapshot.js';
 import { Transfers } from '../anti-entropy/transfers.js';
 import { Retention } from '../compaction/retention.js';
@@ -42,6 +43,7 @@ export interface LoadedState<Op, Value> {
   readonly gaps: Gaps;
   readonly restricted: RestrictedPeers<Op>;
   readonly transfers: Transfers;
+  readonly held: HeldTransfers<Op, Value>;
   readonly incoming: IncomingSnapshot<Op, Value>;
   readonly comparisons: Comparisons<Op, Value>;
   readonly editions: PeerEditions;
@@ -76,7 +78,7 @@ export function loadState<Op, Value>(
       trust?.changing(key);
     },
   });
-  const gaps = new Gaps(stored?.gaps);
+  const gaps = new Gaps(stored?.gaps, log.abandoned);
 
   // Appends and merges that two sides compacted separately cannot be merged, so the first compaction awaits all peers.
   const expected = (): Iterable<string> => (log.baseTime > 0 ? [] : (config.peers ?? []));
@@ -103,7 +105,13 @@ export function loadState<Op, Value>(
   clock.observe(Math.max(highest, log.seen.highestTime(), log.baseTime, kept?.clock ?? 0));
 
   const restricted = new RestrictedPeers({ trust, self, seen: () => log.seen, members: () => members, uptime });
-  const transfers = new Transfers(kept?.resume ?? null, (peer) => restricted.has(peer), save);
+  const held = new HeldTransfers(log, log.limits.heldBytesMax);
+  const transfers = new Transfers(
+    kept?.resume ?? null,
+    (peer) => restricted.has(peer),
+    save,
+    () => held.clear(),
+  );
   const onMerged = (merged: VersionVector): void => corrections.dropRepeated(merged);
   const incoming = new IncomingSnapshot(
     { self, log, clock, members, gaps, restricted, transfers, onMerged, save },
@@ -127,7 +135,7 @@ export function loadState<Op, Value>(
     skips,
   };
   const store: StateStore<Op, Value> = new StateStore({ storage, ...saved });
-  return { restricted, comparisons: new Comparisons(log), store, ...saved };
+  return { restricted, held, comparisons: new Comparisons(log), store, ...saved };
 }
 
 function rulesOf<Op, Value>({ terms, machine, limits }: ReplicaConfig<Op, Value>): KeyRules<Op, Value> {

@@ -1,7 +1,8 @@
 import { type Origin, replicaIdOf } from '../../../base/ids.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Delivery } from '../membership/delivery.js';
-import type { Gap, WriteRequest } from '../messages/messages.js';
+import type { Gap } from '../messages/gap.js';
+import type { WriteRequest } from '../messages/messages.js';
 import type { VersionVector } from '../model/version-vector.js';
 import type { RecordRelay } from '../restricted/record-relay.js';
 import type { RestrictedPeers } from '../restricted/restricted-peers.js';

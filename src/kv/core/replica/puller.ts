@@ -1,5 +1,6 @@
 import { type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import type { Comparisons } from '../anti-entropy/comparison.js';
+import type { HeldTransfers } from '../anti-entropy/held-transfers.js';
 import type { IncomingSnapshot } from '../anti-entropy/incoming-snapshot.js';
 import type { Integration, PullStep } from '../anti-entropy/integration.js';
 import type { Transfers } from '../anti-entropy/transfers.js';
@@ -49,6 +50,7 @@ interface PullerParts<Op, Value> {
   readonly gaps: Gaps;
   readonly forks: ForkResolver<Op, Value>;
   readonly transfers: Transfers;
+  readonly held: HeldTransfers<Op, Value>;
   readonly incoming: IncomingSnapshot<Op, Value>;
   readonly comparisons: Comparisons<Op, Value>;
   readonly integration: Integration<Op, Value>;
@@ -75,6 +77,7 @@ export class Puller<Op, Value> {
     // A bundle may begin after a gap, and its import would then fail. The gap stays until a pull from a live peer.
     if (limits.isBundle === true && transfers.refilledBy(peer).length > 0) transfers.forget(peer);
     const seen = log.seen.clone();
+    const held = this.#parts.held.of(peer);
     const isAccepted = restricted.isAccepted(peer);
     // A refill also fetches bases that this replica has compacted without the writes in its gaps.
     const hasCompacted = log.baseTime > 0 && !this.#isRefill(peer);
@@ -84,7 +87,7 @@ export class Puller<Op, Value> {
       to: peer,
       seen,
       resume: this.#resumeOf(peer, seen),
-      store: incoming.cursorFor(peer),
+      store: held === undefined ? incoming.cursorFor(peer) : held.store,
       // Only a report has the retired origins, which would otherwise count as members here.
       report: limits.report === true || isAccepted,
       reportHops: limits.reportHops,
@@ -106,7 +109,9 @@ export class Puller<Op, Value> {
     const { transfers, restricted, gaps } = this.#parts;
     const isRefill = this.#isRefill(peer);
     const held = isRefill ? restricted.heldBefore(peer, gaps.all, transfers.refilledBy(peer)) : seen;
-    const resume = transfers.resume(peer, held);
+    const applied = transfers.resume(peer, held);
+    const pending = this.#parts.held.of(peer)?.resume;
+    const resume = pending ? { received: pending.received.join(held), target: pending.target } : applied;
     const restrictions = restricted.restrictionsOf(peer);
     if (restrictions === null && !isRefill) return resume;
     // From a restricted peer it wants less than `seen` lacks, and in a refill more. Only `resume` can say that.
@@ -156,5 +161,6 @@ export class Puller<Op, Value> {
   interrupted(peer: ReplicaId): void {
     this.#parts.transfers.interrupt(peer);
     this.#parts.incoming.interrupted(peer);
+    this.#parts.held.interrupted(peer);
   }
 }

@@ -1,5 +1,7 @@
 import type { Origin, ReplicaId } from '../../../base/ids.js';
+import { TIME_MAX } from '../../../base/limits.js';
 import type { Comparisons } from '../anti-entropy/comparison.js';
+import type { HeldTransfer, HeldTransfers } from '../anti-entropy/held-transfers.js';
 import type { IncomingSnapshot } from '../anti-entropy/incoming-snapshot.js';
 import type { Transfers } from '../anti-entropy/transfers.js';
 import { unclaimedOf } from '../anti-entropy/unclaimed.js';
@@ -10,7 +12,8 @@ import type { WriteLog } from '../log/write-log.js';
 import type { Delivery } from '../membership/delivery.js';
 import type { Membership } from '../membership/membership.js';
 import type { Conflict } from '../messages/conflict.js';
-import type { Correction, Fork, Gap, Horizon } from '../messages/messages.js';
+import type { Gap } from '../messages/gap.js';
+import type { Correction, Fork, Horizon } from '../messages/messages.js';
 import type { SurveyState } from '../messages/survey.js';
 import type { VersionVector } from '../model/version-vector.js';
 import type { Write } from '../model/write.js';
@@ -29,6 +32,7 @@ interface ReplicaStatusParts<Op, Value> {
   readonly gaps: Gaps;
   readonly restricted: RestrictedPeers<Op>;
   readonly transfers: Transfers;
+  readonly held: HeldTransfers<Op, Value>;
   readonly incoming: IncomingSnapshot<Op, Value>;
   readonly comparisons: Comparisons<Op, Value>;
   readonly corrections: Corrections<Op, Value>;
@@ -123,7 +127,36 @@ export class ReplicaStatus<Op, Value> {
 
   /** True while a peer has sent a part of a transfer, and the pull has not ended since. */
   get isReceiving(): boolean {
-    return this.#parts.incoming.isJoining || this.#parts.transfers.isRunning;
+    const { incoming, transfers, held } = this.#parts;
+    return incoming.isJoining || transfers.isRunning || held.all.some(({ state }) => state === 'arriving');
+  }
+
+  /** The unfinished snapshot transfers that are in memory. */
+  get held(): readonly Readonly<Pick<HeldTransfer<Op>, 'from' | 'count' | 'state'>>[] {
+    const { held, log } = this.#parts;
+    return held.all.filter(({ target }) => !log.seen.dominates(target));
+  }
+
+  /** True if restarts have discarded the sender's snapshot so often that it is no longer held. */
+  hasGivenUpHolding(sender: Origin): boolean {
+    return this.#parts.held.attempts.isExhausted(sender);
+  }
+
+  /** True while the peer's held transfer is applied. `integrate` continues that, if it is given the last batch again. */
+  isApplying(peer: ReplicaId): boolean {
+    return this.#parts.held.of(peer)?.state === 'released';
+  }
+
+  /** About how many writes in the log are hidden, because their transfer is unfinished. */
+  get hidden(): number {
+    const { storage, seen } = this.#parts.log;
+    return [...storage.origins()].reduce((sum, origin) => sum + storage.count(origin, seen.get(origin), TIME_MAX), 0);
+  }
+
+  /** True while the replica is behind, or is new and holds a part of its first snapshot. It then lacks most keys. */
+  get isCatchingUp(): boolean {
+    const { incoming, held, log } = this.#parts;
+    return incoming.isBehind || (held.all.length > 0 && log.baseTime === 0 && incoming.isNew);
   }
 
   /** True if the store may show writes that came in pages, and are not claimed yet. */
@@ -141,9 +174,9 @@ export class ReplicaStatus<Op, Value> {
     return this.#parts.incoming.staging.isInstalling;
   }
 
-  /** The replica whose snapshot must be completed before this one has caught up; null if it is not behind. */
+  /** The replica whose snapshot is merged in part, and not claimed yet; null if there is none. */
   get awaitedSource(): Origin | null {
-    return this.isBehind ? (this.#parts.incoming.awaited?.from ?? null) : null;
+    return this.#parts.incoming.awaited?.from ?? null;
   }
 
   /** The writes that unfinished transfers have delivered. */

@@ -2,7 +2,8 @@ import { isQuarantineId, isSameReplica, type Origin, type ReplicaId, replicaIdOf
 import { ORIGINS_MAX } from '../../../base/limits.js';
 import { beforeGaps } from '../log/gaps.js';
 import { type Membership, newestOf } from '../membership/membership.js';
-import type { Gap, PullRequest } from '../messages/messages.js';
+import type { Gap } from '../messages/gap.js';
+import type { PullRequest } from '../messages/messages.js';
 import { VersionVector } from '../model/version-vector.js';
 import type { ReplicaRestrictions, Trust } from './trust.js';
 

@@ -4,7 +4,7 @@ import { beforeGaps, type Gaps, isWithheld } from '../log/gaps.js';
 import { branchOf } from '../log/timelines.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Membership } from '../membership/membership.js';
-import type { Gap } from '../messages/messages.js';
+import type { Gap } from '../messages/gap.js';
 import { iterable } from '../model/sequences.js';
 import type { VersionVector } from '../model/version-vector.js';
 import type { AcceptStamp, Write } from '../model/write.js';

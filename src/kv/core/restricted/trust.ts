@@ -76,6 +76,8 @@ export function admitted<Op>(batch: PullBatch<Op>, restrictions: ReplicaRestrict
     writes: writes.slice(0, end).filter(isTaken),
     more: more || denied !== null,
     seen: partOf(batch.seen, restrictions),
+    target: batch.target && partOf(batch.target, restrictions),
+    reachesTarget: batch.reachesTarget === true && denied === null,
     report: report === null ? null : reportOf(report, restrictions),
     horizon: undefined,
     gaps: batch.gaps?.filter(({ origin }) => restrictions.isTrustedFor(origin)),

@@ -1,7 +1,9 @@
 import type { Address } from '../../../base/address.js';
 import { incarnationOf, type Origin, type ReplicaId } from '../../../base/ids.js';
-import { succeed } from '../../../base/outcome.js';
-import type { VersionVector } from '../../core/model/version-vector.js';
+import { type Done, succeed } from '../../../base/outcome.js';
+import type { PullBatch, UpdateNotice } from '../../core/messages/messages.js';
+import type { SurveyNews } from '../../core/messages/survey.js';
+import { VersionVector } from '../../core/model/version-vector.js';
 import type { LinkConnection } from '../../core/ports/connections.js';
 import type { DriverContext } from '../context.js';
 import { Contact } from './contact.js';
@@ -11,6 +13,9 @@ import { Pulls } from './pulls.js';
 import { Pusher } from './pusher.js';
 import { Schedule } from './schedule.js';
 import { ServedBatches } from './served-batches.js';
+
+/** The most notices whose surveys wait for a pull of the peer. The oldest is dropped, and its initiator asks again. */
+const UNSENT_MAX = 64;
 
 /** A neighbour. The link connects the parts that pull from it, push to it and notify it, and tells them what the peer does. */
 export class Link<Op> {
@@ -26,6 +31,8 @@ export class Link<Op> {
   /** The peer's latest known incarnation. */
   #incarnation = 0;
   #held: readonly [Origin, VersionVector] | null = null;
+  /** The surveys and answers for a peer that cannot be reached. */
+  readonly #unsent: SurveyNews[] = [];
 
   constructor(
     peer: ReplicaId,
@@ -46,15 +53,7 @@ export class Link<Op> {
     this.served = new ServedBatches(context.clock.now());
     this.#notifier = new Notifier({
       nextNews: (known, named, done) => steps.nextNews(peer, known, named, done),
-      send: (news, done) => {
-        // A peer that cannot pull gets the writes themselves.
-        if (contact.pushes) return pusher.push(done);
-        contact.heartbeat.raise();
-        if (contact.oneWay !== 'in') return connection.news(news, context.settings.pullTimeoutMs, done);
-        // A peer that cannot be reached learns of them by the answer to its heartbeat.
-        contact.heartbeat.signal();
-        done(succeed(undefined));
-      },
+      send: (news, done) => this.#send(news, context.settings.pullTimeoutMs, done),
       failed: () => {
         this.schedule.wake();
         steps.newsFailed(peer);
@@ -63,6 +62,33 @@ export class Link<Op> {
     const hasAll = (): boolean => this.#held !== null && steps.isCoveredBy(this.#held[1]);
     this.schedule = new Schedule({ peer, connection, steps, context, contact, pulls, pusher, hasAll });
     this.schedule.start();
+  }
+
+  #send(news: UpdateNotice, timeoutMs: number, done: Done<void>): void {
+    const { contact } = this;
+    if (contact.pushes) {
+      // A peer that cannot pull gets the writes themselves, so its notice has only the surveys.
+      if (news.surveys === undefined) return this.#pusher.push(done);
+      const sendSurveys = (): void => this.#connection.news({ ...news, fresh: new VersionVector() }, timeoutMs, done);
+      if (news.fresh.size === 0) return sendSurveys();
+      return this.#pusher.push((pushed) => (pushed.ok ? sendSurveys() : done(pushed)));
+    }
+
+    contact.heartbeat.raise();
+    if (contact.oneWay !== 'in') return this.#connection.news(news, timeoutMs, done);
+
+    // A peer that cannot be reached pulls when its heartbeat is answered, and gets the surveys with the reply.
+    if (news.surveys !== undefined && this.#unsent.push(news.surveys) > UNSENT_MAX) this.#unsent.shift();
+    contact.heartbeat.signal();
+    done(succeed(undefined));
+  }
+
+  /** Adds to a reply the surveys and answers that no notice could carry. */
+  withSurveys(batch: PullBatch<Op>): PullBatch<Op> {
+    if (this.#unsent.length === 0) return batch;
+    const unsent = this.#unsent.splice(0);
+    const surveys = unsent.flatMap(({ asked }) => asked);
+    return { surveys, surveyAnswers: unsent.flatMap(({ answers }) => answers), ...batch };
   }
 
   /** Records that the peer pulls, so that nothing need be pushed to it. */

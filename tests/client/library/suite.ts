@@ -663,16 +663,17 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(later.stamp.acceptTime).toBeGreaterThan(write.stamp.acceptTime);
     });
 
-    test('stays bounded, and keeps every guarantee, however many keys were touched', async () => {
+    // A token merges the dependencies of fewer keys than its session does.
+    test.each([200, 1_500])('stays bounded, and keeps every guarantee, after %i keys were touched', async (count) => {
       const session = a.sessions.session();
-      const keys = Array.from({ length: 1_500 }, (_, i) => `touched/${'x'.repeat(i % 50)}/${i}`);
+      const keys = Array.from({ length: count }, (_, i) => `touched/${count}/${'x'.repeat(i % 50)}/${i}`);
       for (let i = 0; i < keys.length; i += 500) {
         await Promise.all(keys.slice(i, i + 500).map((key) => session.put(key, 'v')));
       }
       const token = session.token();
       expect(token.length).toBeLessThan(1_600);
       const resumed = b.sessions.session({ token });
-      for (const key of [keys[0], keys[700], keys.at(-1)] as string[]) {
+      for (const key of [keys[0], keys[count / 2], keys.at(-1)] as string[]) {
         expect(await resumed.get(key, { onMissing: 'report' }), key).toMatchObject({ kind: 'missing' });
       }
       await world.sync(a, b);

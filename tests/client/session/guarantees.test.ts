@@ -1,18 +1,22 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { setTimeout as delay } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { checkHistory } from '../../../src/lab/check/check.js';
+import { openReplica } from '../../../src/server/library.js';
 import { isLong } from '../../support/length.js';
 import { CIRCUMSTANCES, REPLICAS } from './circumstances.js';
+import { WAYS } from './clients.js';
 import { SessionCluster } from './cluster.js';
 import { asIfAsked, type Play, runCourse } from './course.js';
-import { SCENARIOS } from './scenarios.js';
+import { CALL_SCENARIOS, SCAN_SCENARIO, SCENARIOS } from './scenarios.js';
 
 /*
  * Each guarantee, and all four together, over real replicas on disk. Runs the scenario that breaks a store without the
  * guarantee, in each circumstance, for sequential and for concurrent clients. Without the guarantee the anomaly must
- * show, or the scenario would prove nothing. With it the result is ERR_DEP or the right value.
+ * show, or the scenario would prove nothing. With it the result is ERR_DEP or the right value. The second part plays
+ * the scenarios through each kind of client that programs have.
  */
 
 const CASES = CIRCUMSTANCES.flatMap((circumstance, i) => {
@@ -61,5 +65,46 @@ describe.each(CASES)('$name, $clients', ({ circumstance, copies }) => {
         `${about} of ${violated}`,
       ).not.toEqual([]);
     }
+  });
+});
+
+describe.each(WAYS)('through $way', ({ open, hasScans }) => {
+  test.each([...SCENARIOS, ...CALL_SCENARIOS, ...(hasScans ? [SCAN_SCENARIO] : [])])('$name', async (scenario) => {
+    const folder = mkdtempSync(join(tmpdir(), 'barista-sessions-'));
+    const [home, elsewhere] = await Promise.all(['a', 'b'].map((id) => openReplica({ id, listen: 0 })));
+    const way = await open(home);
+    onTestFinished(async () => {
+      await way.close();
+      await Promise.all([home.close(), elsewhere.close()]);
+      rmSync(folder, { recursive: true });
+    });
+    const send = async (from, to) => {
+      await from.exportBundle(join(folder, 'bundle'));
+      await to.importBundle(join(folder, 'bundle'));
+    };
+    const incrementElsewhere = async (key) => {
+      // The replicas share a wall clock, so this increment gets the later stamp.
+      await delay(2);
+      await elsewhere.session().increment(key);
+      await send(elsewhere, home);
+    };
+    const casts = [scenario.guarantees, ...scenario.without].map((guarantees, i) => {
+      const [session, friend, stranger] = [guarantees, guarantees, []].map(way.actor);
+      return { session, friend, stranger, key: (name) => `${i}/${name}`, incrementElsewhere };
+    });
+    const each = async (step) => {
+      const sights = [];
+      for (const cast of casts) sights.push(await step(cast));
+      return sights;
+    };
+
+    await each(scenario.before);
+    await send(home, elsewhere);
+    await each(scenario.atHome);
+    await way.move(elsewhere);
+    expect(await each(scenario.elsewhere)).toEqual(['refused', ...scenario.without.map(() => 'anomaly')]);
+
+    await send(home, elsewhere);
+    expect(await each(scenario.elsewhere)).toEqual(casts.map(() => 'right'));
   });
 });

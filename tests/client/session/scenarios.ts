@@ -1,3 +1,4 @@
+import { expect } from 'vitest';
 import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee } from '../../../src/kv/core/sessions/session.js';
 import type { ReadEvent, WriteEvent } from '../../../src/lab/check/history.js';
 import type { RecordedClient } from './recorded-client.js';
@@ -51,10 +52,10 @@ async function see(client: RecordedClient, key: string, value: string): Promise<
 }
 
 /** The verdict on a read that should return the new value. */
-function sightOf({ outcome, value, code }: ReadEvent): Sight {
+function sightOf({ outcome, value, code }: ReadEvent, newest = NEW): Sight {
   if (outcome === 'failed') throw new Error(`a read failed: ${code}`);
   if (outcome === 'missing') return 'refused';
-  return value === NEW ? 'right' : 'anomaly';
+  return (value ?? null) === newest ? 'right' : 'anomaly';
 }
 
 function wasRefused({ outcome, code }: WriteEvent): boolean {
@@ -131,5 +132,75 @@ export const SCENARIOS: readonly Scenario[] = [
       await see(friend, key('picture'), NEW);
     },
     elsewhere: async ({ friend, key }) => sightOf(await friend.get(key('album'))),
+  },
+];
+
+/** A session reads a new value at home, and again elsewhere. */
+function rereading(call: string, read): Scenario {
+  return {
+    name: `monotonic-reads: a value that ${call} returned does not go back`,
+    guarantees: ['monotonic-reads'],
+    without: [[]],
+    before: ({ stranger, key }) => put(stranger, key('mail'), OLD),
+    async atHome({ session, stranger, key }) {
+      await put(stranger, key('mail'), NEW);
+      expect((await read(session, key('mail'))).value).toBe(NEW);
+    },
+    elsewhere: async ({ session, key }) => sightOf(await read(session, key('mail'))),
+  };
+}
+
+export const SCAN_SCENARIO = rereading('scan', (session, key) => session.scan(key));
+
+/** The scenarios of further calls. They need the actors of clients.ts, and `incrementElsewhere` in their cast. */
+export const CALL_SCENARIOS: readonly Scenario[] = [
+  rereading('getMany', async (session, key) => (await session.getMany([key, `${key}/other`]))[0]),
+  {
+    name: 'monotonic-reads: a deleted value does not return',
+    guarantees: ['monotonic-reads'],
+    without: [[]],
+    before: ({ stranger, key }) => put(stranger, key('mail'), OLD),
+    async atHome({ session, stranger, key }) {
+      await stranger.delete(key('mail'));
+      await see(session, key('mail'), undefined);
+    },
+    elsewhere: async ({ session, key }) => sightOf(await session.get(key('mail')), null),
+  },
+  {
+    name: 'monotonic-reads: a counter does not go back at a replica that has only its last increment',
+    guarantees: ['monotonic-reads'],
+    without: [[]],
+    before: ({ stranger, key }) => put(stranger, key('visits'), '0'),
+    async atHome({ session, stranger, key, incrementElsewhere }) {
+      await stranger.increment(key('visits'));
+      await incrementElsewhere(key('visits'));
+      await see(session, key('visits'), '2');
+    },
+    elsewhere: async ({ session, key }) => sightOf(await session.get(key('visits')), '2'),
+  },
+  {
+    name: 'read-your-writes: a session reads all its increments',
+    guarantees: ['read-your-writes'],
+    without: [[]],
+    before: ({ stranger, key }) => put(stranger, key('visits'), '0'),
+    async atHome(cast) {
+      await cast.session.increment(cast.key('visits'));
+      cast.increments = 1;
+    },
+    async elsewhere(cast) {
+      await cast.session.increment(cast.key('visits'));
+      return sightOf(await cast.session.get(cast.key('visits')), `${++cast.increments}`);
+    },
+  },
+  {
+    name: 'read-your-writes: a session reads the first of more keys than a token lists',
+    guarantees: ['read-your-writes'],
+    without: [[]],
+    before: ({ stranger, key }) => put(stranger, key('order/0'), OLD),
+    async atHome({ session, key }) {
+      // A session itself merges the dependencies only of over 1,024 keys, which would hide a loss in its token.
+      for (let i = 0; i < 100; i++) await put(session, key(`order/${i}`), NEW);
+    },
+    elsewhere: async ({ session, key }) => sightOf(await session.get(key('order/0'))),
   },
 ];

@@ -136,6 +136,9 @@ export const batchRequest = withExpiry(
     needs: orNull(vector),
   }),
 );
+export const checkedBatchRequest = fc
+  .tuple(batchRequest, fc.array(fc.record({ key, expected: orNull(value) }), { maxLength: 3 }))
+  .map(([batch, checks]) => ({ checks, ...batch }));
 export const getRequest = fc.record({ key, needs: orNull(vector) });
 
 const missing = fc.record({ kind: fc.constant('missing' as const), missing: vector });

@@ -53,6 +53,18 @@ export const CALLS = [
       needs,
     }),
   },
+  {
+    name: 'checkedBatch',
+    method: METHODS.checkedBatch,
+    frame: callFrame(METHODS.checkedBatch, {
+      client: 'c' as ClientId,
+      clientTime: 4,
+      parts: [{ key: 'k', operation: { kind: 'delete' } }],
+      checks: [{ key: 'absent', expected: null }],
+      after: 1,
+      needs,
+    }),
+  },
   { name: 'get', method: METHODS.get, frame: callFrame(METHODS.get, { key: '__proto__', needs }) },
   { name: 'getMany', method: METHODS.getMany, frame: callFrame(METHODS.getMany, { keys: ['k', 'l'], needs }) },
   {

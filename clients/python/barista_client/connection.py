@@ -71,6 +71,8 @@ class Connection:
         self.endpoint = endpoint
         self.timeout = timeout
         self.tls = tls
+        #: The number of requests that may have reached the replica.
+        self.sent = 0
         self._socket = _DeadlineSocket(endpoint, tls)
 
     def call(self, service: Any, method: str, request: Any) -> Any:
@@ -89,6 +91,7 @@ class Connection:
             if is_new and self.tls is not None and self.tls.token is not None:
                 self._authenticate(protocol, self.tls.token)
             client = service.Client(TMultiplexedProtocol(protocol, name))
+            self.sent += 1
             getattr(client, f"send_{method}")(request)
             reply = self._received(getattr(client, f"recv_{method}"))
             keep = True

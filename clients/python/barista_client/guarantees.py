@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from types import MappingProxyType
 from typing import Callable, Dict, FrozenSet, Iterable, Mapping, NamedTuple, Optional, Tuple
 
@@ -57,9 +58,12 @@ class SessionState:
         """Create a write with the next sequence number."""
         return self._next({key: operation}, False)
 
-    def next_batch(self, operations: Mapping[str, Operation]) -> Write:
-        """Create a batch with the next sequence number."""
-        return self._next(operations, True)
+    def next_batch(self, operations: Mapping[str, Operation], checks: Optional[Mapping[str, Optional[bytes]]] = None) -> Write:
+        """Create a batch with the next sequence number. A check reads its key, and has the dependencies of that read."""
+        write = self._next(operations, True)
+        if not checks:
+            return write
+        return replace(write, checks=checks, needs=_together([write.needs, self.needs_of_all(checks)]))
 
     def _next(self, operations: Mapping[str, Operation], is_batch: bool) -> Write:
         self._client_time += 1

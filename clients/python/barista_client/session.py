@@ -11,7 +11,7 @@ from types import TracebackType
 
 from ._generated.barista import KeyValue
 from ._generated.barista import ttypes
-from .checks import check_batch, check_id, check_key
+from .checks import check_batch, check_id, check_key, check_value
 from .connection import Connection, Endpoint
 from .errors import REFUSALS, TRY_NEXT, BaristaError, MissingError, UnreachableError
 from .guarantees import DEFAULT_GUARANTEES, Omissions, SessionState
@@ -39,6 +39,8 @@ _Answer = TypeVar("_Answer")
 
 #: Seconds during which a write may fail over to the next replica. Later, a retry may no longer be deduplicated.
 _RETRY_WINDOW = 600.0
+#: After these errors, a request that was sent may have taken effect.
+_AMBIGUOUS = frozenset(["ERR_CONN", "ERR_TIMEOUT", "ERR_CLOSED", "ERR_STORAGE", "ERR_PROTOCOL", "ERR_INTERNAL"])
 
 
 def connect(
@@ -148,14 +150,24 @@ class Session:
         """Set the key if it is absent or expired. Among concurrent calls, the earliest in the write order wins."""
         return self._write(key, Operation.put_if_absent(value, ttl_ms=ttl_ms))
 
-    def batch(self, operations: Mapping[str, Operation]) -> Stamp:
+    def batch(
+        self,
+        operations: Mapping[str, Operation],
+        *,
+        checks: Optional[Mapping[str, Union[bytes, bytearray, memoryview, None]]] = None,
+    ) -> Stamp:
         """Apply one operation to each of several keys atomically. ``get_many`` sees all of the batch or none of it.
 
         Raises ERR_BATCH unless the batch has 1 to 128 keys and at most 1 MiB.
+
+        ``checks`` has the value that each of up to 128 keys must have at the accepting replica, or None if it must be
+        absent. Otherwise nothing is written (ERR_NODE). This is exact only among writers at one replica. If the reply
+        is lost, the call raises ERR_OUTCOME, and ``send(error.write)`` asks the same replica again.
         """
         check_batch({check_key(key): operation.operand for key, operation in operations.items()})
+        expected = {check_key(key): None if value is None else check_value(value) for key, value in (checks or {}).items()}
         with self._lock:
-            return self._send(self._state.next_batch(operations))
+            return self._send(self._state.next_batch(operations, expected))
 
     def get_many(self, keys: Iterable[str]) -> Dict[str, bytes]:
         """Read up to 1,024 keys from one snapshot. The result omits absent keys.
@@ -415,7 +427,10 @@ class Session:
         }
         method, request = _request(write, common)
         try:
-            stamp = self._first(lambda connection: _accepted(connection, method, request), _RETRY_WINDOW)
+            if write.checks:
+                stamp = self._send_checked(write, method, request)
+            else:
+                stamp = self._first(lambda connection: _accepted(connection, method, request), _RETRY_WINDOW)
         except BaristaError as error:
             error.write = write
             raise
@@ -423,6 +438,29 @@ class Session:
             self._state.wrote(key, stamp, operation.is_blind)
             self._state.rests_on(key, operation.reads)
         return stamp
+
+    def _send_checked(self, write: Write, method: str, request: Any) -> Stamp:
+        """Stay at a replica that may have accepted the batch. Another could fail a check, and deny that it was written."""
+
+        def attempt(connection: Connection) -> Stamp:
+            endpoint, sent = str(connection.endpoint), connection.sent
+            if write.in_doubt_at not in ([], [endpoint]):
+                raise UnreachableError(f"{write.in_doubt_at[0]} did not reply")
+            try:
+                return _accepted(connection, method, request)
+            except BaristaError as error:
+                if connection.sent > sent and error.code in _AMBIGUOUS:
+                    write.in_doubt_at[:] = [endpoint]
+                raise
+
+        try:
+            return self._first(attempt)
+        except BaristaError as error:
+            if not write.in_doubt_at:
+                raise
+            message = f"the batch was sent to {write.in_doubt_at[0]}, which may have accepted it: {error.message}"
+            advice = "Retry it with session.send(error.write), or read its keys at that replica."
+            raise BaristaError("ERR_OUTCOME", message, advice) from error
 
     def _first(self, ask: Callable[[Connection], _Answer], window: float = float("inf")) -> _Answer:
         """Return the first reply that satisfies the session. After an ambiguous failure, stop after ``window`` seconds."""
@@ -479,7 +517,9 @@ def _request(write: Write, common: Mapping[str, Any]) -> tuple[str, Any]:
     """Return the Thrift method and the request for the write."""
     if write.is_batch:
         parts = [ttypes.BatchPart(key=key, operation=_union(operation)) for key, operation in write.operations.items()]
-        return "batch", ttypes.BatchRequest(parts=parts, **common)
+        batch = ttypes.BatchRequest(parts=parts, **common)
+        checks = [ttypes.BatchCheck(key=key, expected=value) for key, value in write.checks.items()]
+        return ("checkedBatch", ttypes.CheckedBatchRequest(batch=batch, checks=checks)) if checks else ("batch", batch)
     ((key, operation),) = write.operations.items()
     if operation.kind == "put":
         return "put", ttypes.PutRequest(key=key, value=operation.operand, **common)

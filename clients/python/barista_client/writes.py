@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import Any, Mapping, NamedTuple, Optional, Sequence, Union
+from dataclasses import dataclass, field
+from typing import Any, List, Mapping, NamedTuple, Optional, Sequence, Union
 
 from .checks import Operand, check_key, check_member, check_number, check_ttl, check_value
 from .stamps import Origin, Stamp
@@ -102,3 +102,7 @@ class Write:
     after: int
     #: The writes that a replica must have before it accepts this one.
     needs: Mapping[Origin, int]
+    #: The value that each checked key must have; None if it must be absent.
+    checks: Mapping[str, Optional[bytes]] = field(default_factory=dict)
+    #: The endpoint that may have accepted a batch with checks. Retries go only there.
+    in_doubt_at: List[str] = field(default_factory=list, compare=False)

@@ -27,6 +27,29 @@ from pair import TIMEOUT, Pair
 NOBODY = "127.0.0.1:1"
 
 
+class ChecksTest(Pair):
+    def test_a_failed_check_writes_nothing(self) -> None:
+        payment = {"receipt": Operation.put(b""), "takings": Operation.increment(500)}
+        with connect(NOBODY, self.a, timeout=TIMEOUT) as session:
+            session.batch(payment, checks={"receipt": None})
+            for checks in ({"receipt": None}, {"takings": b"5"}, {"absent": b""}):
+                with self.assertRaises(BaristaError) as raised:
+                    session.batch(payment, checks=checks)
+                self.assertEqual(raised.exception.code, "ERR_NODE")
+            session.batch(payment, checks={"receipt": b"", "takings": b"500"})
+            self.assertEqual(session.get("takings"), b"1000")
+
+    def test_a_batch_whose_reply_is_lost_stays_at_its_replica(self) -> None:
+        answers = iter([False])
+        with Listener(relaying(self.a, lambda: next(answers, True))) as relay:
+            with connect(relay.at, self.b, timeout=TIMEOUT) as session:
+                with self.assertRaises(BaristaError) as raised:
+                    session.batch({"lost": Operation.increment(500)}, checks={"lost": None})
+                self.assertEqual(raised.exception.code, "ERR_OUTCOME")
+                self.assertEqual(session.send(raised.exception.write).origin.id, "a")
+                self.assertEqual(session.get("lost"), b"500")
+
+
 class ValuesTest(Pair):
     def test_reads_what_was_written_until_it_is_deleted(self) -> None:
         with connect(self.a, timeout=TIMEOUT) as session:

@@ -40,6 +40,26 @@ export function checkParts(
   );
 }
 
+/** It leaves room to check a value of the maximum size. */
+const CHECK_BYTES_MAX = 2 * BATCH_BYTES_MAX;
+
+/** Returns the error if the checks of a batch exceed their limits, or null. */
+export function excessOfChecks(
+  checks: readonly { readonly key: string; readonly expected: Uint8Array | null }[],
+): BaristaError | null {
+  const bytes = checks.reduce((sum, { key, expected }) => sum + utf8Length(key) + (expected?.length ?? 0), 0);
+  if (checks.length <= BATCH_PARTS_MAX && bytes <= CHECK_BYTES_MAX) return null;
+  return wrong(
+    `the batch has ${formatInteger(checks.length)} checks of ${formatInteger(bytes)} bytes`,
+    `A batch has at most ${BATCH_PARTS_MAX} checks, of ${formatInteger(CHECK_BYTES_MAX)} bytes in all.`,
+  );
+}
+
+/** A device shows its write at once, and may send it to several replicas, each of which would decide a check anew. */
+export function checkOnDevice(): BaristaError {
+  return wrong('a device cannot check a batch', 'Use a session on a server, or see docs/guide/final-decisions.md.');
+}
+
 function wrong(message: string, advice: string): BaristaError {
   return new BaristaError('ERR_BATCH', message, { advice });
 }

@@ -53,6 +53,8 @@ import DeleteRequest = ttypes.DeleteRequest
 import WriteRequest = ttypes.WriteRequest
 import BatchPart = ttypes.BatchPart
 import BatchRequest = ttypes.BatchRequest
+import BatchCheck = ttypes.BatchCheck
+import CheckedBatchRequest = ttypes.CheckedBatchRequest
 import MissingReply = ttypes.MissingReply
 import WriteReply = ttypes.WriteReply
 import GetRequest = ttypes.GetRequest
@@ -278,6 +280,16 @@ declare class Client {
      */
     batch(request: BatchRequest, callback?: (error: ttypes.Failure, response: WriteReply)=>void): void;
 
+    /**
+     * Writes the batch if all checks hold at this replica, and otherwise fails with ERR_NODE. Retry it only here.
+     */
+    checkedBatch(request: CheckedBatchRequest): Promise<WriteReply>;
+
+    /**
+     * Writes the batch if all checks hold at this replica, and otherwise fails with ERR_NODE. Retry it only here.
+     */
+    checkedBatch(request: CheckedBatchRequest, callback?: (error: ttypes.Failure, response: WriteReply)=>void): void;
+
     get(request: GetRequest): Promise<GetReply>;
 
     get(request: GetRequest, callback?: (error: ttypes.Failure, response: GetReply)=>void): void;
@@ -368,6 +380,7 @@ declare class Processor {
     process_remove(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_write(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_batch(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_checkedBatch(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_get(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_getMany(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_scan(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;

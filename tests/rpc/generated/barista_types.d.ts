@@ -442,6 +442,23 @@ declare class BatchRequest {
   }
 
 /**
+ * A condition of a batch. Only the accepting replica evaluates it, and the log does not keep it.
+ */
+declare class BatchCheck {
+    public key: string;
+    public expected?: Buffer;
+
+      constructor(args?: { key: string; expected?: Buffer; });
+  }
+
+declare class CheckedBatchRequest {
+    public batch: BatchRequest;
+    public checks: BatchCheck[];
+
+      constructor(args?: { batch: BatchRequest; checks: BatchCheck[]; });
+  }
+
+/**
  * ERR_DEP: the replica is missing writes that the session depends on.
  */
 declare class MissingReply {

@@ -2231,6 +2231,159 @@ const BatchRequest = module.exports.BatchRequest = class {
   }
 
 };
+const BatchCheck = module.exports.BatchCheck = class {
+  constructor(args) {
+    this.key = null;
+    this.expected = null;
+    if (args) {
+      if (args.key !== undefined && args.key !== null) {
+        this.key = args.key;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field key is unset!');
+      }
+      if (args.expected !== undefined && args.expected !== null) {
+        this.expected = args.expected;
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.key = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.expected = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('BatchCheck');
+    if (this.key !== null && this.key !== undefined) {
+      output.writeFieldBegin('key', Thrift.Type.STRING, 1);
+      output.writeString(this.key);
+      output.writeFieldEnd();
+    }
+    if (this.expected !== null && this.expected !== undefined) {
+      output.writeFieldBegin('expected', Thrift.Type.STRING, 2);
+      output.writeBinary(this.expected);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const CheckedBatchRequest = module.exports.CheckedBatchRequest = class {
+  constructor(args) {
+    this.batch = null;
+    this.checks = null;
+    if (args) {
+      if (args.batch !== undefined && args.batch !== null) {
+        this.batch = new ttypes.BatchRequest(args.batch);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field batch is unset!');
+      }
+      if (args.checks !== undefined && args.checks !== null) {
+        this.checks = Thrift.copyList(args.checks, [ttypes.BatchCheck]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field checks is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.batch = new ttypes.BatchRequest();
+          this.batch.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.LIST) {
+          this.checks = [];
+          const _rtmp331 = input.readListBegin();
+          const _size30 = _rtmp331.size || 0;
+          for (let _i32 = 0; _i32 < _size30; ++_i32) {
+            let elem33 = null;
+            elem33 = new ttypes.BatchCheck();
+            elem33.read(input);
+            this.checks.push(elem33);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('CheckedBatchRequest');
+    if (this.batch !== null && this.batch !== undefined) {
+      output.writeFieldBegin('batch', Thrift.Type.STRUCT, 1);
+      this.batch.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.checks !== null && this.checks !== undefined) {
+      output.writeFieldBegin('checks', Thrift.Type.LIST, 2);
+      output.writeListBegin(Thrift.Type.STRUCT, this.checks.length);
+      for (let iter34 in this.checks) {
+        if (this.checks.hasOwnProperty(iter34)) {
+          iter34 = this.checks[iter34];
+          iter34.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const MissingReply = module.exports.MissingReply = class {
   constructor(args) {
     this.missing = null;
@@ -2260,13 +2413,13 @@ const MissingReply = module.exports.MissingReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp331 = input.readListBegin();
-          const _size30 = _rtmp331.size || 0;
-          for (let _i32 = 0; _i32 < _size30; ++_i32) {
-            let elem33 = null;
-            elem33 = new ttypes.VectorEntry();
-            elem33.read(input);
-            this.missing.push(elem33);
+          const _rtmp336 = input.readListBegin();
+          const _size35 = _rtmp336.size || 0;
+          for (let _i37 = 0; _i37 < _size35; ++_i37) {
+            let elem38 = null;
+            elem38 = new ttypes.VectorEntry();
+            elem38.read(input);
+            this.missing.push(elem38);
           }
           input.readListEnd();
         } else {
@@ -2294,10 +2447,10 @@ const MissingReply = module.exports.MissingReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter34 in this.missing) {
-        if (this.missing.hasOwnProperty(iter34)) {
-          iter34 = this.missing[iter34];
-          iter34.write(output);
+      for (let iter39 in this.missing) {
+        if (this.missing.hasOwnProperty(iter39)) {
+          iter39 = this.missing[iter39];
+          iter39.write(output);
         }
       }
       output.writeListEnd();
@@ -2421,13 +2574,13 @@ const GetRequest = module.exports.GetRequest = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp336 = input.readListBegin();
-          const _size35 = _rtmp336.size || 0;
-          for (let _i37 = 0; _i37 < _size35; ++_i37) {
-            let elem38 = null;
-            elem38 = new ttypes.VectorEntry();
-            elem38.read(input);
-            this.needs.push(elem38);
+          const _rtmp341 = input.readListBegin();
+          const _size40 = _rtmp341.size || 0;
+          for (let _i42 = 0; _i42 < _size40; ++_i42) {
+            let elem43 = null;
+            elem43 = new ttypes.VectorEntry();
+            elem43.read(input);
+            this.needs.push(elem43);
           }
           input.readListEnd();
         } else {
@@ -2460,10 +2613,10 @@ const GetRequest = module.exports.GetRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter39 in this.needs) {
-        if (this.needs.hasOwnProperty(iter39)) {
-          iter39 = this.needs[iter39];
-          iter39.write(output);
+      for (let iter44 in this.needs) {
+        if (this.needs.hasOwnProperty(iter44)) {
+          iter44 = this.needs[iter44];
+          iter44.write(output);
         }
       }
       output.writeListEnd();
@@ -2542,13 +2695,13 @@ const FoundReply = module.exports.FoundReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.basis = [];
-          const _rtmp341 = input.readListBegin();
-          const _size40 = _rtmp341.size || 0;
-          for (let _i42 = 0; _i42 < _size40; ++_i42) {
-            let elem43 = null;
-            elem43 = new ttypes.VectorEntry();
-            elem43.read(input);
-            this.basis.push(elem43);
+          const _rtmp346 = input.readListBegin();
+          const _size45 = _rtmp346.size || 0;
+          for (let _i47 = 0; _i47 < _size45; ++_i47) {
+            let elem48 = null;
+            elem48 = new ttypes.VectorEntry();
+            elem48.read(input);
+            this.basis.push(elem48);
           }
           input.readListEnd();
         } else {
@@ -2600,10 +2753,10 @@ const FoundReply = module.exports.FoundReply = class {
     if (this.basis !== null && this.basis !== undefined) {
       output.writeFieldBegin('basis', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.basis.length);
-      for (let iter44 in this.basis) {
-        if (this.basis.hasOwnProperty(iter44)) {
-          iter44 = this.basis[iter44];
-          iter44.write(output);
+      for (let iter49 in this.basis) {
+        if (this.basis.hasOwnProperty(iter49)) {
+          iter49 = this.basis[iter49];
+          iter49.write(output);
         }
       }
       output.writeListEnd();
@@ -2664,13 +2817,13 @@ const AbsentReply = module.exports.AbsentReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.basis = [];
-          const _rtmp346 = input.readListBegin();
-          const _size45 = _rtmp346.size || 0;
-          for (let _i47 = 0; _i47 < _size45; ++_i47) {
-            let elem48 = null;
-            elem48 = new ttypes.VectorEntry();
-            elem48.read(input);
-            this.basis.push(elem48);
+          const _rtmp351 = input.readListBegin();
+          const _size50 = _rtmp351.size || 0;
+          for (let _i52 = 0; _i52 < _size50; ++_i52) {
+            let elem53 = null;
+            elem53 = new ttypes.VectorEntry();
+            elem53.read(input);
+            this.basis.push(elem53);
           }
           input.readListEnd();
         } else {
@@ -2696,10 +2849,10 @@ const AbsentReply = module.exports.AbsentReply = class {
     if (this.basis !== null && this.basis !== undefined) {
       output.writeFieldBegin('basis', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.basis.length);
-      for (let iter49 in this.basis) {
-        if (this.basis.hasOwnProperty(iter49)) {
-          iter49 = this.basis[iter49];
-          iter49.write(output);
+      for (let iter54 in this.basis) {
+        if (this.basis.hasOwnProperty(iter54)) {
+          iter54 = this.basis[iter54];
+          iter54.write(output);
         }
       }
       output.writeListEnd();
@@ -2749,13 +2902,13 @@ const AbsentKey = module.exports.AbsentKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.basis = [];
-          const _rtmp351 = input.readListBegin();
-          const _size50 = _rtmp351.size || 0;
-          for (let _i52 = 0; _i52 < _size50; ++_i52) {
-            let elem53 = null;
-            elem53 = new ttypes.VectorEntry();
-            elem53.read(input);
-            this.basis.push(elem53);
+          const _rtmp356 = input.readListBegin();
+          const _size55 = _rtmp356.size || 0;
+          for (let _i57 = 0; _i57 < _size55; ++_i57) {
+            let elem58 = null;
+            elem58 = new ttypes.VectorEntry();
+            elem58.read(input);
+            this.basis.push(elem58);
           }
           input.readListEnd();
         } else {
@@ -2781,10 +2934,10 @@ const AbsentKey = module.exports.AbsentKey = class {
     if (this.basis !== null && this.basis !== undefined) {
       output.writeFieldBegin('basis', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.basis.length);
-      for (let iter54 in this.basis) {
-        if (this.basis.hasOwnProperty(iter54)) {
-          iter54 = this.basis[iter54];
-          iter54.write(output);
+      for (let iter59 in this.basis) {
+        if (this.basis.hasOwnProperty(iter59)) {
+          iter59 = this.basis[iter59];
+          iter59.write(output);
         }
       }
       output.writeListEnd();
@@ -2913,12 +3066,12 @@ const GetManyRequest = module.exports.GetManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.keys = [];
-          const _rtmp356 = input.readListBegin();
-          const _size55 = _rtmp356.size || 0;
-          for (let _i57 = 0; _i57 < _size55; ++_i57) {
-            let elem58 = null;
-            elem58 = input.readString();
-            this.keys.push(elem58);
+          const _rtmp361 = input.readListBegin();
+          const _size60 = _rtmp361.size || 0;
+          for (let _i62 = 0; _i62 < _size60; ++_i62) {
+            let elem63 = null;
+            elem63 = input.readString();
+            this.keys.push(elem63);
           }
           input.readListEnd();
         } else {
@@ -2928,13 +3081,13 @@ const GetManyRequest = module.exports.GetManyRequest = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp360 = input.readListBegin();
-          const _size59 = _rtmp360.size || 0;
-          for (let _i61 = 0; _i61 < _size59; ++_i61) {
-            let elem62 = null;
-            elem62 = new ttypes.VectorEntry();
-            elem62.read(input);
-            this.needs.push(elem62);
+          const _rtmp365 = input.readListBegin();
+          const _size64 = _rtmp365.size || 0;
+          for (let _i66 = 0; _i66 < _size64; ++_i66) {
+            let elem67 = null;
+            elem67 = new ttypes.VectorEntry();
+            elem67.read(input);
+            this.needs.push(elem67);
           }
           input.readListEnd();
         } else {
@@ -2962,10 +3115,10 @@ const GetManyRequest = module.exports.GetManyRequest = class {
     if (this.keys !== null && this.keys !== undefined) {
       output.writeFieldBegin('keys', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.keys.length);
-      for (let iter63 in this.keys) {
-        if (this.keys.hasOwnProperty(iter63)) {
-          iter63 = this.keys[iter63];
-          output.writeString(iter63);
+      for (let iter68 in this.keys) {
+        if (this.keys.hasOwnProperty(iter68)) {
+          iter68 = this.keys[iter68];
+          output.writeString(iter68);
         }
       }
       output.writeListEnd();
@@ -2974,10 +3127,10 @@ const GetManyRequest = module.exports.GetManyRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter64 in this.needs) {
-        if (this.needs.hasOwnProperty(iter64)) {
-          iter64 = this.needs[iter64];
-          iter64.write(output);
+      for (let iter69 in this.needs) {
+        if (this.needs.hasOwnProperty(iter69)) {
+          iter69 = this.needs[iter69];
+          iter69.write(output);
         }
       }
       output.writeListEnd();
@@ -3098,13 +3251,13 @@ const Lookups = module.exports.Lookups = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.lookups = [];
-          const _rtmp366 = input.readListBegin();
-          const _size65 = _rtmp366.size || 0;
-          for (let _i67 = 0; _i67 < _size65; ++_i67) {
-            let elem68 = null;
-            elem68 = new ttypes.Lookup();
-            elem68.read(input);
-            this.lookups.push(elem68);
+          const _rtmp371 = input.readListBegin();
+          const _size70 = _rtmp371.size || 0;
+          for (let _i72 = 0; _i72 < _size70; ++_i72) {
+            let elem73 = null;
+            elem73 = new ttypes.Lookup();
+            elem73.read(input);
+            this.lookups.push(elem73);
           }
           input.readListEnd();
         } else {
@@ -3121,13 +3274,13 @@ const Lookups = module.exports.Lookups = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.absent = [];
-          const _rtmp370 = input.readListBegin();
-          const _size69 = _rtmp370.size || 0;
-          for (let _i71 = 0; _i71 < _size69; ++_i71) {
-            let elem72 = null;
-            elem72 = new ttypes.AbsentKey();
-            elem72.read(input);
-            this.absent.push(elem72);
+          const _rtmp375 = input.readListBegin();
+          const _size74 = _rtmp375.size || 0;
+          for (let _i76 = 0; _i76 < _size74; ++_i76) {
+            let elem77 = null;
+            elem77 = new ttypes.AbsentKey();
+            elem77.read(input);
+            this.absent.push(elem77);
           }
           input.readListEnd();
         } else {
@@ -3137,13 +3290,13 @@ const Lookups = module.exports.Lookups = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.unnamed = [];
-          const _rtmp374 = input.readListBegin();
-          const _size73 = _rtmp374.size || 0;
-          for (let _i75 = 0; _i75 < _size73; ++_i75) {
-            let elem76 = null;
-            elem76 = new ttypes.VectorEntry();
-            elem76.read(input);
-            this.unnamed.push(elem76);
+          const _rtmp379 = input.readListBegin();
+          const _size78 = _rtmp379.size || 0;
+          for (let _i80 = 0; _i80 < _size78; ++_i80) {
+            let elem81 = null;
+            elem81 = new ttypes.VectorEntry();
+            elem81.read(input);
+            this.unnamed.push(elem81);
           }
           input.readListEnd();
         } else {
@@ -3164,10 +3317,10 @@ const Lookups = module.exports.Lookups = class {
     if (this.lookups !== null && this.lookups !== undefined) {
       output.writeFieldBegin('lookups', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.lookups.length);
-      for (let iter77 in this.lookups) {
-        if (this.lookups.hasOwnProperty(iter77)) {
-          iter77 = this.lookups[iter77];
-          iter77.write(output);
+      for (let iter82 in this.lookups) {
+        if (this.lookups.hasOwnProperty(iter82)) {
+          iter82 = this.lookups[iter82];
+          iter82.write(output);
         }
       }
       output.writeListEnd();
@@ -3181,10 +3334,10 @@ const Lookups = module.exports.Lookups = class {
     if (this.absent !== null && this.absent !== undefined) {
       output.writeFieldBegin('absent', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.absent.length);
-      for (let iter78 in this.absent) {
-        if (this.absent.hasOwnProperty(iter78)) {
-          iter78 = this.absent[iter78];
-          iter78.write(output);
+      for (let iter83 in this.absent) {
+        if (this.absent.hasOwnProperty(iter83)) {
+          iter83 = this.absent[iter83];
+          iter83.write(output);
         }
       }
       output.writeListEnd();
@@ -3193,10 +3346,10 @@ const Lookups = module.exports.Lookups = class {
     if (this.unnamed !== null && this.unnamed !== undefined) {
       output.writeFieldBegin('unnamed', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.unnamed.length);
-      for (let iter79 in this.unnamed) {
-        if (this.unnamed.hasOwnProperty(iter79)) {
-          iter79 = this.unnamed[iter79];
-          iter79.write(output);
+      for (let iter84 in this.unnamed) {
+        if (this.unnamed.hasOwnProperty(iter84)) {
+          iter84 = this.unnamed[iter84];
+          iter84.write(output);
         }
       }
       output.writeListEnd();
@@ -3385,13 +3538,13 @@ const ScanRequest = module.exports.ScanRequest = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp381 = input.readListBegin();
-          const _size80 = _rtmp381.size || 0;
-          for (let _i82 = 0; _i82 < _size80; ++_i82) {
-            let elem83 = null;
-            elem83 = new ttypes.VectorEntry();
-            elem83.read(input);
-            this.needs.push(elem83);
+          const _rtmp386 = input.readListBegin();
+          const _size85 = _rtmp386.size || 0;
+          for (let _i87 = 0; _i87 < _size85; ++_i87) {
+            let elem88 = null;
+            elem88 = new ttypes.VectorEntry();
+            elem88.read(input);
+            this.needs.push(elem88);
           }
           input.readListEnd();
         } else {
@@ -3454,10 +3607,10 @@ const ScanRequest = module.exports.ScanRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter84 in this.needs) {
-        if (this.needs.hasOwnProperty(iter84)) {
-          iter84 = this.needs[iter84];
-          iter84.write(output);
+      for (let iter89 in this.needs) {
+        if (this.needs.hasOwnProperty(iter89)) {
+          iter89 = this.needs[iter89];
+          iter89.write(output);
         }
       }
       output.writeListEnd();
@@ -3549,13 +3702,13 @@ const ScanEntry = module.exports.ScanEntry = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.basis = [];
-          const _rtmp386 = input.readListBegin();
-          const _size85 = _rtmp386.size || 0;
-          for (let _i87 = 0; _i87 < _size85; ++_i87) {
-            let elem88 = null;
-            elem88 = new ttypes.VectorEntry();
-            elem88.read(input);
-            this.basis.push(elem88);
+          const _rtmp391 = input.readListBegin();
+          const _size90 = _rtmp391.size || 0;
+          for (let _i92 = 0; _i92 < _size90; ++_i92) {
+            let elem93 = null;
+            elem93 = new ttypes.VectorEntry();
+            elem93.read(input);
+            this.basis.push(elem93);
           }
           input.readListEnd();
         } else {
@@ -3612,10 +3765,10 @@ const ScanEntry = module.exports.ScanEntry = class {
     if (this.basis !== null && this.basis !== undefined) {
       output.writeFieldBegin('basis', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.basis.length);
-      for (let iter89 in this.basis) {
-        if (this.basis.hasOwnProperty(iter89)) {
-          iter89 = this.basis[iter89];
-          iter89.write(output);
+      for (let iter94 in this.basis) {
+        if (this.basis.hasOwnProperty(iter94)) {
+          iter94 = this.basis[iter94];
+          iter94.write(output);
         }
       }
       output.writeListEnd();
@@ -3687,13 +3840,13 @@ const ScanPage = module.exports.ScanPage = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp391 = input.readListBegin();
-          const _size90 = _rtmp391.size || 0;
-          for (let _i92 = 0; _i92 < _size90; ++_i92) {
-            let elem93 = null;
-            elem93 = new ttypes.ScanEntry();
-            elem93.read(input);
-            this.entries.push(elem93);
+          const _rtmp396 = input.readListBegin();
+          const _size95 = _rtmp396.size || 0;
+          for (let _i97 = 0; _i97 < _size95; ++_i97) {
+            let elem98 = null;
+            elem98 = new ttypes.ScanEntry();
+            elem98.read(input);
+            this.entries.push(elem98);
           }
           input.readListEnd();
         } else {
@@ -3724,13 +3877,13 @@ const ScanPage = module.exports.ScanPage = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.absent = [];
-          const _rtmp395 = input.readListBegin();
-          const _size94 = _rtmp395.size || 0;
-          for (let _i96 = 0; _i96 < _size94; ++_i96) {
-            let elem97 = null;
-            elem97 = new ttypes.AbsentKey();
-            elem97.read(input);
-            this.absent.push(elem97);
+          const _rtmp3100 = input.readListBegin();
+          const _size99 = _rtmp3100.size || 0;
+          for (let _i101 = 0; _i101 < _size99; ++_i101) {
+            let elem102 = null;
+            elem102 = new ttypes.AbsentKey();
+            elem102.read(input);
+            this.absent.push(elem102);
           }
           input.readListEnd();
         } else {
@@ -3740,13 +3893,13 @@ const ScanPage = module.exports.ScanPage = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.unnamed = [];
-          const _rtmp399 = input.readListBegin();
-          const _size98 = _rtmp399.size || 0;
-          for (let _i100 = 0; _i100 < _size98; ++_i100) {
-            let elem101 = null;
-            elem101 = new ttypes.VectorEntry();
-            elem101.read(input);
-            this.unnamed.push(elem101);
+          const _rtmp3104 = input.readListBegin();
+          const _size103 = _rtmp3104.size || 0;
+          for (let _i105 = 0; _i105 < _size103; ++_i105) {
+            let elem106 = null;
+            elem106 = new ttypes.VectorEntry();
+            elem106.read(input);
+            this.unnamed.push(elem106);
           }
           input.readListEnd();
         } else {
@@ -3767,10 +3920,10 @@ const ScanPage = module.exports.ScanPage = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter102 in this.entries) {
-        if (this.entries.hasOwnProperty(iter102)) {
-          iter102 = this.entries[iter102];
-          iter102.write(output);
+      for (let iter107 in this.entries) {
+        if (this.entries.hasOwnProperty(iter107)) {
+          iter107 = this.entries[iter107];
+          iter107.write(output);
         }
       }
       output.writeListEnd();
@@ -3794,10 +3947,10 @@ const ScanPage = module.exports.ScanPage = class {
     if (this.absent !== null && this.absent !== undefined) {
       output.writeFieldBegin('absent', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.absent.length);
-      for (let iter103 in this.absent) {
-        if (this.absent.hasOwnProperty(iter103)) {
-          iter103 = this.absent[iter103];
-          iter103.write(output);
+      for (let iter108 in this.absent) {
+        if (this.absent.hasOwnProperty(iter108)) {
+          iter108 = this.absent[iter108];
+          iter108.write(output);
         }
       }
       output.writeListEnd();
@@ -3806,10 +3959,10 @@ const ScanPage = module.exports.ScanPage = class {
     if (this.unnamed !== null && this.unnamed !== undefined) {
       output.writeFieldBegin('unnamed', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.unnamed.length);
-      for (let iter104 in this.unnamed) {
-        if (this.unnamed.hasOwnProperty(iter104)) {
-          iter104 = this.unnamed[iter104];
-          iter104.write(output);
+      for (let iter109 in this.unnamed) {
+        if (this.unnamed.hasOwnProperty(iter109)) {
+          iter109 = this.unnamed[iter109];
+          iter109.write(output);
         }
       }
       output.writeListEnd();
@@ -3919,13 +4072,13 @@ const HoldsRequest = module.exports.HoldsRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp3106 = input.readListBegin();
-          const _size105 = _rtmp3106.size || 0;
-          for (let _i107 = 0; _i107 < _size105; ++_i107) {
-            let elem108 = null;
-            elem108 = new ttypes.VectorEntry();
-            elem108.read(input);
-            this.needs.push(elem108);
+          const _rtmp3111 = input.readListBegin();
+          const _size110 = _rtmp3111.size || 0;
+          for (let _i112 = 0; _i112 < _size110; ++_i112) {
+            let elem113 = null;
+            elem113 = new ttypes.VectorEntry();
+            elem113.read(input);
+            this.needs.push(elem113);
           }
           input.readListEnd();
         } else {
@@ -3953,10 +4106,10 @@ const HoldsRequest = module.exports.HoldsRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter109 in this.needs) {
-        if (this.needs.hasOwnProperty(iter109)) {
-          iter109 = this.needs[iter109];
-          iter109.write(output);
+      for (let iter114 in this.needs) {
+        if (this.needs.hasOwnProperty(iter114)) {
+          iter114 = this.needs[iter114];
+          iter114.write(output);
         }
       }
       output.writeListEnd();
@@ -4000,13 +4153,13 @@ const HoldsReply = module.exports.HoldsReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp3111 = input.readListBegin();
-          const _size110 = _rtmp3111.size || 0;
-          for (let _i112 = 0; _i112 < _size110; ++_i112) {
-            let elem113 = null;
-            elem113 = new ttypes.VectorEntry();
-            elem113.read(input);
-            this.missing.push(elem113);
+          const _rtmp3116 = input.readListBegin();
+          const _size115 = _rtmp3116.size || 0;
+          for (let _i117 = 0; _i117 < _size115; ++_i117) {
+            let elem118 = null;
+            elem118 = new ttypes.VectorEntry();
+            elem118.read(input);
+            this.missing.push(elem118);
           }
           input.readListEnd();
         } else {
@@ -4034,10 +4187,10 @@ const HoldsReply = module.exports.HoldsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter114 in this.missing) {
-        if (this.missing.hasOwnProperty(iter114)) {
-          iter114 = this.missing[iter114];
-          iter114.write(output);
+      for (let iter119 in this.missing) {
+        if (this.missing.hasOwnProperty(iter119)) {
+          iter119 = this.missing[iter119];
+          iter119.write(output);
         }
       }
       output.writeListEnd();
@@ -4197,13 +4350,13 @@ const WriteStateReply = module.exports.WriteStateReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.holders = [];
-          const _rtmp3116 = input.readListBegin();
-          const _size115 = _rtmp3116.size || 0;
-          for (let _i117 = 0; _i117 < _size115; ++_i117) {
-            let elem118 = null;
-            elem118 = new ttypes.Origin();
-            elem118.read(input);
-            this.holders.push(elem118);
+          const _rtmp3121 = input.readListBegin();
+          const _size120 = _rtmp3121.size || 0;
+          for (let _i122 = 0; _i122 < _size120; ++_i122) {
+            let elem123 = null;
+            elem123 = new ttypes.Origin();
+            elem123.read(input);
+            this.holders.push(elem123);
           }
           input.readListEnd();
         } else {
@@ -4213,13 +4366,13 @@ const WriteStateReply = module.exports.WriteStateReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3120 = input.readListBegin();
-          const _size119 = _rtmp3120.size || 0;
-          for (let _i121 = 0; _i121 < _size119; ++_i121) {
-            let elem122 = null;
-            elem122 = new ttypes.Origin();
-            elem122.read(input);
-            this.waitsFor.push(elem122);
+          const _rtmp3125 = input.readListBegin();
+          const _size124 = _rtmp3125.size || 0;
+          for (let _i126 = 0; _i126 < _size124; ++_i126) {
+            let elem127 = null;
+            elem127 = new ttypes.Origin();
+            elem127.read(input);
+            this.waitsFor.push(elem127);
           }
           input.readListEnd();
         } else {
@@ -4247,10 +4400,10 @@ const WriteStateReply = module.exports.WriteStateReply = class {
     if (this.holders !== null && this.holders !== undefined) {
       output.writeFieldBegin('holders', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.holders.length);
-      for (let iter123 in this.holders) {
-        if (this.holders.hasOwnProperty(iter123)) {
-          iter123 = this.holders[iter123];
-          iter123.write(output);
+      for (let iter128 in this.holders) {
+        if (this.holders.hasOwnProperty(iter128)) {
+          iter128 = this.holders[iter128];
+          iter128.write(output);
         }
       }
       output.writeListEnd();
@@ -4259,10 +4412,10 @@ const WriteStateReply = module.exports.WriteStateReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter124 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter124)) {
-          iter124 = this.waitsFor[iter124];
-          iter124.write(output);
+      for (let iter129 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter129)) {
+          iter129 = this.waitsFor[iter129];
+          iter129.write(output);
         }
       }
       output.writeListEnd();
@@ -4318,13 +4471,13 @@ const WatchCursor = module.exports.WatchCursor = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3126 = input.readListBegin();
-          const _size125 = _rtmp3126.size || 0;
-          for (let _i127 = 0; _i127 < _size125; ++_i127) {
-            let elem128 = null;
-            elem128 = new ttypes.VectorEntry();
-            elem128.read(input);
-            this.told.push(elem128);
+          const _rtmp3131 = input.readListBegin();
+          const _size130 = _rtmp3131.size || 0;
+          for (let _i132 = 0; _i132 < _size130; ++_i132) {
+            let elem133 = null;
+            elem133 = new ttypes.VectorEntry();
+            elem133.read(input);
+            this.told.push(elem133);
           }
           input.readListEnd();
         } else {
@@ -4334,13 +4487,13 @@ const WatchCursor = module.exports.WatchCursor = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3130 = input.readListBegin();
-          const _size129 = _rtmp3130.size || 0;
-          for (let _i131 = 0; _i131 < _size129; ++_i131) {
-            let elem132 = null;
-            elem132 = new ttypes.VectorEntry();
-            elem132.read(input);
-            this.target.push(elem132);
+          const _rtmp3135 = input.readListBegin();
+          const _size134 = _rtmp3135.size || 0;
+          for (let _i136 = 0; _i136 < _size134; ++_i136) {
+            let elem137 = null;
+            elem137 = new ttypes.VectorEntry();
+            elem137.read(input);
+            this.target.push(elem137);
           }
           input.readListEnd();
         } else {
@@ -4375,10 +4528,10 @@ const WatchCursor = module.exports.WatchCursor = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.told.length);
-      for (let iter133 in this.told) {
-        if (this.told.hasOwnProperty(iter133)) {
-          iter133 = this.told[iter133];
-          iter133.write(output);
+      for (let iter138 in this.told) {
+        if (this.told.hasOwnProperty(iter138)) {
+          iter138 = this.told[iter138];
+          iter138.write(output);
         }
       }
       output.writeListEnd();
@@ -4387,10 +4540,10 @@ const WatchCursor = module.exports.WatchCursor = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter134 in this.target) {
-        if (this.target.hasOwnProperty(iter134)) {
-          iter134 = this.target[iter134];
-          iter134.write(output);
+      for (let iter139 in this.target) {
+        if (this.target.hasOwnProperty(iter139)) {
+          iter139 = this.target[iter139];
+          iter139.write(output);
         }
       }
       output.writeListEnd();
@@ -4587,13 +4740,13 @@ const WatchRequest = module.exports.WatchRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp3136 = input.readListBegin();
-          const _size135 = _rtmp3136.size || 0;
-          for (let _i137 = 0; _i137 < _size135; ++_i137) {
-            let elem138 = null;
-            elem138 = new ttypes.VectorEntry();
-            elem138.read(input);
-            this.needs.push(elem138);
+          const _rtmp3141 = input.readListBegin();
+          const _size140 = _rtmp3141.size || 0;
+          for (let _i142 = 0; _i142 < _size140; ++_i142) {
+            let elem143 = null;
+            elem143 = new ttypes.VectorEntry();
+            elem143.read(input);
+            this.needs.push(elem143);
           }
           input.readListEnd();
         } else {
@@ -4645,10 +4798,10 @@ const WatchRequest = module.exports.WatchRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter139 in this.needs) {
-        if (this.needs.hasOwnProperty(iter139)) {
-          iter139 = this.needs[iter139];
-          iter139.write(output);
+      for (let iter144 in this.needs) {
+        if (this.needs.hasOwnProperty(iter144)) {
+          iter144 = this.needs[iter144];
+          iter144.write(output);
         }
       }
       output.writeListEnd();
@@ -4808,13 +4961,13 @@ const WatchChange = module.exports.WatchChange = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.basis = [];
-          const _rtmp3141 = input.readListBegin();
-          const _size140 = _rtmp3141.size || 0;
-          for (let _i142 = 0; _i142 < _size140; ++_i142) {
-            let elem143 = null;
-            elem143 = new ttypes.VectorEntry();
-            elem143.read(input);
-            this.basis.push(elem143);
+          const _rtmp3146 = input.readListBegin();
+          const _size145 = _rtmp3146.size || 0;
+          for (let _i147 = 0; _i147 < _size145; ++_i147) {
+            let elem148 = null;
+            elem148 = new ttypes.VectorEntry();
+            elem148.read(input);
+            this.basis.push(elem148);
           }
           input.readListEnd();
         } else {
@@ -4889,10 +5042,10 @@ const WatchChange = module.exports.WatchChange = class {
     if (this.basis !== null && this.basis !== undefined) {
       output.writeFieldBegin('basis', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.basis.length);
-      for (let iter144 in this.basis) {
-        if (this.basis.hasOwnProperty(iter144)) {
-          iter144 = this.basis[iter144];
-          iter144.write(output);
+      for (let iter149 in this.basis) {
+        if (this.basis.hasOwnProperty(iter149)) {
+          iter149 = this.basis[iter149];
+          iter149.write(output);
         }
       }
       output.writeListEnd();
@@ -4959,13 +5112,13 @@ const WatchChanges = module.exports.WatchChanges = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3146 = input.readListBegin();
-          const _size145 = _rtmp3146.size || 0;
-          for (let _i147 = 0; _i147 < _size145; ++_i147) {
-            let elem148 = null;
-            elem148 = new ttypes.WatchChange();
-            elem148.read(input);
-            this.changes.push(elem148);
+          const _rtmp3151 = input.readListBegin();
+          const _size150 = _rtmp3151.size || 0;
+          for (let _i152 = 0; _i152 < _size150; ++_i152) {
+            let elem153 = null;
+            elem153 = new ttypes.WatchChange();
+            elem153.read(input);
+            this.changes.push(elem153);
           }
           input.readListEnd();
         } else {
@@ -4990,13 +5143,13 @@ const WatchChanges = module.exports.WatchChanges = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.absent = [];
-          const _rtmp3150 = input.readListBegin();
-          const _size149 = _rtmp3150.size || 0;
-          for (let _i151 = 0; _i151 < _size149; ++_i151) {
-            let elem152 = null;
-            elem152 = new ttypes.AbsentKey();
-            elem152.read(input);
-            this.absent.push(elem152);
+          const _rtmp3155 = input.readListBegin();
+          const _size154 = _rtmp3155.size || 0;
+          for (let _i156 = 0; _i156 < _size154; ++_i156) {
+            let elem157 = null;
+            elem157 = new ttypes.AbsentKey();
+            elem157.read(input);
+            this.absent.push(elem157);
           }
           input.readListEnd();
         } else {
@@ -5006,13 +5159,13 @@ const WatchChanges = module.exports.WatchChanges = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.unnamed = [];
-          const _rtmp3154 = input.readListBegin();
-          const _size153 = _rtmp3154.size || 0;
-          for (let _i155 = 0; _i155 < _size153; ++_i155) {
-            let elem156 = null;
-            elem156 = new ttypes.VectorEntry();
-            elem156.read(input);
-            this.unnamed.push(elem156);
+          const _rtmp3159 = input.readListBegin();
+          const _size158 = _rtmp3159.size || 0;
+          for (let _i160 = 0; _i160 < _size158; ++_i160) {
+            let elem161 = null;
+            elem161 = new ttypes.VectorEntry();
+            elem161.read(input);
+            this.unnamed.push(elem161);
           }
           input.readListEnd();
         } else {
@@ -5033,10 +5186,10 @@ const WatchChanges = module.exports.WatchChanges = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter157 in this.changes) {
-        if (this.changes.hasOwnProperty(iter157)) {
-          iter157 = this.changes[iter157];
-          iter157.write(output);
+      for (let iter162 in this.changes) {
+        if (this.changes.hasOwnProperty(iter162)) {
+          iter162 = this.changes[iter162];
+          iter162.write(output);
         }
       }
       output.writeListEnd();
@@ -5055,10 +5208,10 @@ const WatchChanges = module.exports.WatchChanges = class {
     if (this.absent !== null && this.absent !== undefined) {
       output.writeFieldBegin('absent', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.absent.length);
-      for (let iter158 in this.absent) {
-        if (this.absent.hasOwnProperty(iter158)) {
-          iter158 = this.absent[iter158];
-          iter158.write(output);
+      for (let iter163 in this.absent) {
+        if (this.absent.hasOwnProperty(iter163)) {
+          iter163 = this.absent[iter163];
+          iter163.write(output);
         }
       }
       output.writeListEnd();
@@ -5067,10 +5220,10 @@ const WatchChanges = module.exports.WatchChanges = class {
     if (this.unnamed !== null && this.unnamed !== undefined) {
       output.writeFieldBegin('unnamed', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.unnamed.length);
-      for (let iter159 in this.unnamed) {
-        if (this.unnamed.hasOwnProperty(iter159)) {
-          iter159 = this.unnamed[iter159];
-          iter159.write(output);
+      for (let iter164 in this.unnamed) {
+        if (this.unnamed.hasOwnProperty(iter164)) {
+          iter164 = this.unnamed[iter164];
+          iter164.write(output);
         }
       }
       output.writeListEnd();
@@ -5222,13 +5375,13 @@ const HistoryRequest = module.exports.HistoryRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp3161 = input.readListBegin();
-          const _size160 = _rtmp3161.size || 0;
-          for (let _i162 = 0; _i162 < _size160; ++_i162) {
-            let elem163 = null;
-            elem163 = new ttypes.VectorEntry();
-            elem163.read(input);
-            this.needs.push(elem163);
+          const _rtmp3166 = input.readListBegin();
+          const _size165 = _rtmp3166.size || 0;
+          for (let _i167 = 0; _i167 < _size165; ++_i167) {
+            let elem168 = null;
+            elem168 = new ttypes.VectorEntry();
+            elem168.read(input);
+            this.needs.push(elem168);
           }
           input.readListEnd();
         } else {
@@ -5269,10 +5422,10 @@ const HistoryRequest = module.exports.HistoryRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter164 in this.needs) {
-        if (this.needs.hasOwnProperty(iter164)) {
-          iter164 = this.needs[iter164];
-          iter164.write(output);
+      for (let iter169 in this.needs) {
+        if (this.needs.hasOwnProperty(iter169)) {
+          iter169 = this.needs[iter169];
+          iter169.write(output);
         }
       }
       output.writeListEnd();
@@ -6098,13 +6251,13 @@ const Gap = module.exports.Gap = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.awaited = [];
-          const _rtmp3166 = input.readListBegin();
-          const _size165 = _rtmp3166.size || 0;
-          for (let _i167 = 0; _i167 < _size165; ++_i167) {
-            let elem168 = null;
-            elem168 = new ttypes.VectorEntry();
-            elem168.read(input);
-            this.awaited.push(elem168);
+          const _rtmp3171 = input.readListBegin();
+          const _size170 = _rtmp3171.size || 0;
+          for (let _i172 = 0; _i172 < _size170; ++_i172) {
+            let elem173 = null;
+            elem173 = new ttypes.VectorEntry();
+            elem173.read(input);
+            this.awaited.push(elem173);
           }
           input.readListEnd();
         } else {
@@ -6140,10 +6293,10 @@ const Gap = module.exports.Gap = class {
     if (this.awaited !== null && this.awaited !== undefined) {
       output.writeFieldBegin('awaited', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.awaited.length);
-      for (let iter169 in this.awaited) {
-        if (this.awaited.hasOwnProperty(iter169)) {
-          iter169 = this.awaited[iter169];
-          iter169.write(output);
+      for (let iter174 in this.awaited) {
+        if (this.awaited.hasOwnProperty(iter174)) {
+          iter174 = this.awaited[iter174];
+          iter174.write(output);
         }
       }
       output.writeListEnd();
@@ -6206,13 +6359,13 @@ const HistoryPage = module.exports.HistoryPage = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3171 = input.readListBegin();
-          const _size170 = _rtmp3171.size || 0;
-          for (let _i172 = 0; _i172 < _size170; ++_i172) {
-            let elem173 = null;
-            elem173 = new ttypes.PastWrite();
-            elem173.read(input);
-            this.writes.push(elem173);
+          const _rtmp3176 = input.readListBegin();
+          const _size175 = _rtmp3176.size || 0;
+          for (let _i177 = 0; _i177 < _size175; ++_i177) {
+            let elem178 = null;
+            elem178 = new ttypes.PastWrite();
+            elem178.read(input);
+            this.writes.push(elem178);
           }
           input.readListEnd();
         } else {
@@ -6229,13 +6382,13 @@ const HistoryPage = module.exports.HistoryPage = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.basis = [];
-          const _rtmp3175 = input.readListBegin();
-          const _size174 = _rtmp3175.size || 0;
-          for (let _i176 = 0; _i176 < _size174; ++_i176) {
-            let elem177 = null;
-            elem177 = new ttypes.VectorEntry();
-            elem177.read(input);
-            this.basis.push(elem177);
+          const _rtmp3180 = input.readListBegin();
+          const _size179 = _rtmp3180.size || 0;
+          for (let _i181 = 0; _i181 < _size179; ++_i181) {
+            let elem182 = null;
+            elem182 = new ttypes.VectorEntry();
+            elem182.read(input);
+            this.basis.push(elem182);
           }
           input.readListEnd();
         } else {
@@ -6245,13 +6398,13 @@ const HistoryPage = module.exports.HistoryPage = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3179 = input.readListBegin();
-          const _size178 = _rtmp3179.size || 0;
-          for (let _i180 = 0; _i180 < _size178; ++_i180) {
-            let elem181 = null;
-            elem181 = new ttypes.Gap();
-            elem181.read(input);
-            this.gaps.push(elem181);
+          const _rtmp3184 = input.readListBegin();
+          const _size183 = _rtmp3184.size || 0;
+          for (let _i185 = 0; _i185 < _size183; ++_i185) {
+            let elem186 = null;
+            elem186 = new ttypes.Gap();
+            elem186.read(input);
+            this.gaps.push(elem186);
           }
           input.readListEnd();
         } else {
@@ -6277,10 +6430,10 @@ const HistoryPage = module.exports.HistoryPage = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter182 in this.writes) {
-        if (this.writes.hasOwnProperty(iter182)) {
-          iter182 = this.writes[iter182];
-          iter182.write(output);
+      for (let iter187 in this.writes) {
+        if (this.writes.hasOwnProperty(iter187)) {
+          iter187 = this.writes[iter187];
+          iter187.write(output);
         }
       }
       output.writeListEnd();
@@ -6294,10 +6447,10 @@ const HistoryPage = module.exports.HistoryPage = class {
     if (this.basis !== null && this.basis !== undefined) {
       output.writeFieldBegin('basis', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.basis.length);
-      for (let iter183 in this.basis) {
-        if (this.basis.hasOwnProperty(iter183)) {
-          iter183 = this.basis[iter183];
-          iter183.write(output);
+      for (let iter188 in this.basis) {
+        if (this.basis.hasOwnProperty(iter188)) {
+          iter188 = this.basis[iter188];
+          iter188.write(output);
         }
       }
       output.writeListEnd();
@@ -6306,10 +6459,10 @@ const HistoryPage = module.exports.HistoryPage = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter184 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter184)) {
-          iter184 = this.gaps[iter184];
-          iter184.write(output);
+      for (let iter189 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter189)) {
+          iter189 = this.gaps[iter189];
+          iter189.write(output);
         }
       }
       output.writeListEnd();
@@ -6427,13 +6580,13 @@ const ConflictCursor = module.exports.ConflictCursor = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3186 = input.readListBegin();
-          const _size185 = _rtmp3186.size || 0;
-          for (let _i187 = 0; _i187 < _size185; ++_i187) {
-            let elem188 = null;
-            elem188 = new ttypes.VectorEntry();
-            elem188.read(input);
-            this.told.push(elem188);
+          const _rtmp3191 = input.readListBegin();
+          const _size190 = _rtmp3191.size || 0;
+          for (let _i192 = 0; _i192 < _size190; ++_i192) {
+            let elem193 = null;
+            elem193 = new ttypes.VectorEntry();
+            elem193.read(input);
+            this.told.push(elem193);
           }
           input.readListEnd();
         } else {
@@ -6443,13 +6596,13 @@ const ConflictCursor = module.exports.ConflictCursor = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3190 = input.readListBegin();
-          const _size189 = _rtmp3190.size || 0;
-          for (let _i191 = 0; _i191 < _size189; ++_i191) {
-            let elem192 = null;
-            elem192 = new ttypes.VectorEntry();
-            elem192.read(input);
-            this.target.push(elem192);
+          const _rtmp3195 = input.readListBegin();
+          const _size194 = _rtmp3195.size || 0;
+          for (let _i196 = 0; _i196 < _size194; ++_i196) {
+            let elem197 = null;
+            elem197 = new ttypes.VectorEntry();
+            elem197.read(input);
+            this.target.push(elem197);
           }
           input.readListEnd();
         } else {
@@ -6485,10 +6638,10 @@ const ConflictCursor = module.exports.ConflictCursor = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.told.length);
-      for (let iter193 in this.told) {
-        if (this.told.hasOwnProperty(iter193)) {
-          iter193 = this.told[iter193];
-          iter193.write(output);
+      for (let iter198 in this.told) {
+        if (this.told.hasOwnProperty(iter198)) {
+          iter198 = this.told[iter198];
+          iter198.write(output);
         }
       }
       output.writeListEnd();
@@ -6497,10 +6650,10 @@ const ConflictCursor = module.exports.ConflictCursor = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter194 in this.target) {
-        if (this.target.hasOwnProperty(iter194)) {
-          iter194 = this.target[iter194];
-          iter194.write(output);
+      for (let iter199 in this.target) {
+        if (this.target.hasOwnProperty(iter199)) {
+          iter199 = this.target[iter199];
+          iter199.write(output);
         }
       }
       output.writeListEnd();
@@ -6704,13 +6857,13 @@ const ConflictsRequest = module.exports.ConflictsRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.needs = [];
-          const _rtmp3196 = input.readListBegin();
-          const _size195 = _rtmp3196.size || 0;
-          for (let _i197 = 0; _i197 < _size195; ++_i197) {
-            let elem198 = null;
-            elem198 = new ttypes.VectorEntry();
-            elem198.read(input);
-            this.needs.push(elem198);
+          const _rtmp3201 = input.readListBegin();
+          const _size200 = _rtmp3201.size || 0;
+          for (let _i202 = 0; _i202 < _size200; ++_i202) {
+            let elem203 = null;
+            elem203 = new ttypes.VectorEntry();
+            elem203.read(input);
+            this.needs.push(elem203);
           }
           input.readListEnd();
         } else {
@@ -6748,10 +6901,10 @@ const ConflictsRequest = module.exports.ConflictsRequest = class {
     if (this.needs !== null && this.needs !== undefined) {
       output.writeFieldBegin('needs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.needs.length);
-      for (let iter199 in this.needs) {
-        if (this.needs.hasOwnProperty(iter199)) {
-          iter199 = this.needs[iter199];
-          iter199.write(output);
+      for (let iter204 in this.needs) {
+        if (this.needs.hasOwnProperty(iter204)) {
+          iter204 = this.needs[iter204];
+          iter204.write(output);
         }
       }
       output.writeListEnd();
@@ -6885,13 +7038,13 @@ const Conflict = module.exports.Conflict = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.causes = [];
-          const _rtmp3201 = input.readListBegin();
-          const _size200 = _rtmp3201.size || 0;
-          for (let _i202 = 0; _i202 < _size200; ++_i202) {
-            let elem203 = null;
-            elem203 = new ttypes.AcceptStamp();
-            elem203.read(input);
-            this.causes.push(elem203);
+          const _rtmp3206 = input.readListBegin();
+          const _size205 = _rtmp3206.size || 0;
+          for (let _i207 = 0; _i207 < _size205; ++_i207) {
+            let elem208 = null;
+            elem208 = new ttypes.AcceptStamp();
+            elem208.read(input);
+            this.causes.push(elem208);
           }
           input.readListEnd();
         } else {
@@ -6901,12 +7054,12 @@ const Conflict = module.exports.Conflict = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.fields = [];
-          const _rtmp3205 = input.readListBegin();
-          const _size204 = _rtmp3205.size || 0;
-          for (let _i206 = 0; _i206 < _size204; ++_i206) {
-            let elem207 = null;
-            elem207 = input.readString();
-            this.fields.push(elem207);
+          const _rtmp3210 = input.readListBegin();
+          const _size209 = _rtmp3210.size || 0;
+          for (let _i211 = 0; _i211 < _size209; ++_i211) {
+            let elem212 = null;
+            elem212 = input.readString();
+            this.fields.push(elem212);
           }
           input.readListEnd();
         } else {
@@ -6962,10 +7115,10 @@ const Conflict = module.exports.Conflict = class {
     if (this.causes !== null && this.causes !== undefined) {
       output.writeFieldBegin('causes', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.causes.length);
-      for (let iter208 in this.causes) {
-        if (this.causes.hasOwnProperty(iter208)) {
-          iter208 = this.causes[iter208];
-          iter208.write(output);
+      for (let iter213 in this.causes) {
+        if (this.causes.hasOwnProperty(iter213)) {
+          iter213 = this.causes[iter213];
+          iter213.write(output);
         }
       }
       output.writeListEnd();
@@ -6974,10 +7127,10 @@ const Conflict = module.exports.Conflict = class {
     if (this.fields !== null && this.fields !== undefined) {
       output.writeFieldBegin('fields', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRING, this.fields.length);
-      for (let iter209 in this.fields) {
-        if (this.fields.hasOwnProperty(iter209)) {
-          iter209 = this.fields[iter209];
-          output.writeString(iter209);
+      for (let iter214 in this.fields) {
+        if (this.fields.hasOwnProperty(iter214)) {
+          iter214 = this.fields[iter214];
+          output.writeString(iter214);
         }
       }
       output.writeListEnd();
@@ -7034,13 +7187,13 @@ const Conflicts = module.exports.Conflicts = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.conflicts = [];
-          const _rtmp3211 = input.readListBegin();
-          const _size210 = _rtmp3211.size || 0;
-          for (let _i212 = 0; _i212 < _size210; ++_i212) {
-            let elem213 = null;
-            elem213 = new ttypes.Conflict();
-            elem213.read(input);
-            this.conflicts.push(elem213);
+          const _rtmp3216 = input.readListBegin();
+          const _size215 = _rtmp3216.size || 0;
+          for (let _i217 = 0; _i217 < _size215; ++_i217) {
+            let elem218 = null;
+            elem218 = new ttypes.Conflict();
+            elem218.read(input);
+            this.conflicts.push(elem218);
           }
           input.readListEnd();
         } else {
@@ -7072,13 +7225,13 @@ const Conflicts = module.exports.Conflicts = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3215 = input.readListBegin();
-          const _size214 = _rtmp3215.size || 0;
-          for (let _i216 = 0; _i216 < _size214; ++_i216) {
-            let elem217 = null;
-            elem217 = new ttypes.Gap();
-            elem217.read(input);
-            this.gaps.push(elem217);
+          const _rtmp3220 = input.readListBegin();
+          const _size219 = _rtmp3220.size || 0;
+          for (let _i221 = 0; _i221 < _size219; ++_i221) {
+            let elem222 = null;
+            elem222 = new ttypes.Gap();
+            elem222.read(input);
+            this.gaps.push(elem222);
           }
           input.readListEnd();
         } else {
@@ -7099,10 +7252,10 @@ const Conflicts = module.exports.Conflicts = class {
     if (this.conflicts !== null && this.conflicts !== undefined) {
       output.writeFieldBegin('conflicts', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.conflicts.length);
-      for (let iter218 in this.conflicts) {
-        if (this.conflicts.hasOwnProperty(iter218)) {
-          iter218 = this.conflicts[iter218];
-          iter218.write(output);
+      for (let iter223 in this.conflicts) {
+        if (this.conflicts.hasOwnProperty(iter223)) {
+          iter223 = this.conflicts[iter223];
+          iter223.write(output);
         }
       }
       output.writeListEnd();
@@ -7126,10 +7279,10 @@ const Conflicts = module.exports.Conflicts = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter219 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter219)) {
-          iter219 = this.gaps[iter219];
-          iter219.write(output);
+      for (let iter224 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter224)) {
+          iter224 = this.gaps[iter224];
+          iter224.write(output);
         }
       }
       output.writeListEnd();
@@ -7898,13 +8051,13 @@ const MissingAttachmentsReply = module.exports.MissingAttachmentsReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp3221 = input.readListBegin();
-          const _size220 = _rtmp3221.size || 0;
-          for (let _i222 = 0; _i222 < _size220; ++_i222) {
-            let elem223 = null;
-            elem223 = new ttypes.AttachmentName();
-            elem223.read(input);
-            this.missing.push(elem223);
+          const _rtmp3226 = input.readListBegin();
+          const _size225 = _rtmp3226.size || 0;
+          for (let _i227 = 0; _i227 < _size225; ++_i227) {
+            let elem228 = null;
+            elem228 = new ttypes.AttachmentName();
+            elem228.read(input);
+            this.missing.push(elem228);
           }
           input.readListEnd();
         } else {
@@ -7928,10 +8081,10 @@ const MissingAttachmentsReply = module.exports.MissingAttachmentsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter224 in this.missing) {
-        if (this.missing.hasOwnProperty(iter224)) {
-          iter224 = this.missing[iter224];
-          iter224.write(output);
+      for (let iter229 in this.missing) {
+        if (this.missing.hasOwnProperty(iter229)) {
+          iter229 = this.missing[iter229];
+          iter229.write(output);
         }
       }
       output.writeListEnd();
@@ -8037,13 +8190,13 @@ const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp3226 = input.readListBegin();
-          const _size225 = _rtmp3226.size || 0;
-          for (let _i227 = 0; _i227 < _size225; ++_i227) {
-            let elem228 = null;
-            elem228 = new ttypes.AttachmentName();
-            elem228.read(input);
-            this.missing.push(elem228);
+          const _rtmp3231 = input.readListBegin();
+          const _size230 = _rtmp3231.size || 0;
+          for (let _i232 = 0; _i232 < _size230; ++_i232) {
+            let elem233 = null;
+            elem233 = new ttypes.AttachmentName();
+            elem233.read(input);
+            this.missing.push(elem233);
           }
           input.readListEnd();
         } else {
@@ -8076,10 +8229,10 @@ const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter229 in this.missing) {
-        if (this.missing.hasOwnProperty(iter229)) {
-          iter229 = this.missing[iter229];
-          iter229.write(output);
+      for (let iter234 in this.missing) {
+        if (this.missing.hasOwnProperty(iter234)) {
+          iter234 = this.missing[iter234];
+          iter234.write(output);
         }
       }
       output.writeListEnd();
@@ -8293,13 +8446,13 @@ const Resume = module.exports.Resume = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.received = [];
-          const _rtmp3231 = input.readListBegin();
-          const _size230 = _rtmp3231.size || 0;
-          for (let _i232 = 0; _i232 < _size230; ++_i232) {
-            let elem233 = null;
-            elem233 = new ttypes.VectorEntry();
-            elem233.read(input);
-            this.received.push(elem233);
+          const _rtmp3236 = input.readListBegin();
+          const _size235 = _rtmp3236.size || 0;
+          for (let _i237 = 0; _i237 < _size235; ++_i237) {
+            let elem238 = null;
+            elem238 = new ttypes.VectorEntry();
+            elem238.read(input);
+            this.received.push(elem238);
           }
           input.readListEnd();
         } else {
@@ -8309,13 +8462,13 @@ const Resume = module.exports.Resume = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3235 = input.readListBegin();
-          const _size234 = _rtmp3235.size || 0;
-          for (let _i236 = 0; _i236 < _size234; ++_i236) {
-            let elem237 = null;
-            elem237 = new ttypes.VectorEntry();
-            elem237.read(input);
-            this.target.push(elem237);
+          const _rtmp3240 = input.readListBegin();
+          const _size239 = _rtmp3240.size || 0;
+          for (let _i241 = 0; _i241 < _size239; ++_i241) {
+            let elem242 = null;
+            elem242 = new ttypes.VectorEntry();
+            elem242.read(input);
+            this.target.push(elem242);
           }
           input.readListEnd();
         } else {
@@ -8336,10 +8489,10 @@ const Resume = module.exports.Resume = class {
     if (this.received !== null && this.received !== undefined) {
       output.writeFieldBegin('received', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.received.length);
-      for (let iter238 in this.received) {
-        if (this.received.hasOwnProperty(iter238)) {
-          iter238 = this.received[iter238];
-          iter238.write(output);
+      for (let iter243 in this.received) {
+        if (this.received.hasOwnProperty(iter243)) {
+          iter243 = this.received[iter243];
+          iter243.write(output);
         }
       }
       output.writeListEnd();
@@ -8348,10 +8501,10 @@ const Resume = module.exports.Resume = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter239 in this.target) {
-        if (this.target.hasOwnProperty(iter239)) {
-          iter239 = this.target[iter239];
-          iter239.write(output);
+      for (let iter244 in this.target) {
+        if (this.target.hasOwnProperty(iter244)) {
+          iter244 = this.target[iter244];
+          iter244.write(output);
         }
       }
       output.writeListEnd();
@@ -8635,13 +8788,13 @@ const PullRequest = module.exports.PullRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3241 = input.readListBegin();
-          const _size240 = _rtmp3241.size || 0;
-          for (let _i242 = 0; _i242 < _size240; ++_i242) {
-            let elem243 = null;
-            elem243 = new ttypes.VectorEntry();
-            elem243.read(input);
-            this.seen.push(elem243);
+          const _rtmp3246 = input.readListBegin();
+          const _size245 = _rtmp3246.size || 0;
+          for (let _i247 = 0; _i247 < _size245; ++_i247) {
+            let elem248 = null;
+            elem248 = new ttypes.VectorEntry();
+            elem248.read(input);
+            this.seen.push(elem248);
           }
           input.readListEnd();
         } else {
@@ -8785,10 +8938,10 @@ const PullRequest = module.exports.PullRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter244 in this.seen) {
-        if (this.seen.hasOwnProperty(iter244)) {
-          iter244 = this.seen[iter244];
-          iter244.write(output);
+      for (let iter249 in this.seen) {
+        if (this.seen.hasOwnProperty(iter249)) {
+          iter249 = this.seen[iter249];
+          iter249.write(output);
         }
       }
       output.writeListEnd();
@@ -9193,13 +9346,13 @@ const StorePage = module.exports.StorePage = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.vector = [];
-          const _rtmp3246 = input.readListBegin();
-          const _size245 = _rtmp3246.size || 0;
-          for (let _i247 = 0; _i247 < _size245; ++_i247) {
-            let elem248 = null;
-            elem248 = new ttypes.VectorEntry();
-            elem248.read(input);
-            this.vector.push(elem248);
+          const _rtmp3251 = input.readListBegin();
+          const _size250 = _rtmp3251.size || 0;
+          for (let _i252 = 0; _i252 < _size250; ++_i252) {
+            let elem253 = null;
+            elem253 = new ttypes.VectorEntry();
+            elem253.read(input);
+            this.vector.push(elem253);
           }
           input.readListEnd();
         } else {
@@ -9231,13 +9384,13 @@ const StorePage = module.exports.StorePage = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.forgotten = [];
-          const _rtmp3250 = input.readListBegin();
-          const _size249 = _rtmp3250.size || 0;
-          for (let _i251 = 0; _i251 < _size249; ++_i251) {
-            let elem252 = null;
-            elem252 = new ttypes.VectorEntry();
-            elem252.read(input);
-            this.forgotten.push(elem252);
+          const _rtmp3255 = input.readListBegin();
+          const _size254 = _rtmp3255.size || 0;
+          for (let _i256 = 0; _i256 < _size254; ++_i256) {
+            let elem257 = null;
+            elem257 = new ttypes.VectorEntry();
+            elem257.read(input);
+            this.forgotten.push(elem257);
           }
           input.readListEnd();
         } else {
@@ -9247,13 +9400,13 @@ const StorePage = module.exports.StorePage = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.lost = [];
-          const _rtmp3254 = input.readListBegin();
-          const _size253 = _rtmp3254.size || 0;
-          for (let _i255 = 0; _i255 < _size253; ++_i255) {
-            let elem256 = null;
-            elem256 = new ttypes.Conflict();
-            elem256.read(input);
-            this.lost.push(elem256);
+          const _rtmp3259 = input.readListBegin();
+          const _size258 = _rtmp3259.size || 0;
+          for (let _i260 = 0; _i260 < _size258; ++_i260) {
+            let elem261 = null;
+            elem261 = new ttypes.Conflict();
+            elem261.read(input);
+            this.lost.push(elem261);
           }
           input.readListEnd();
         } else {
@@ -9263,13 +9416,13 @@ const StorePage = module.exports.StorePage = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.merged = [];
-          const _rtmp3258 = input.readListBegin();
-          const _size257 = _rtmp3258.size || 0;
-          for (let _i259 = 0; _i259 < _size257; ++_i259) {
-            let elem260 = null;
-            elem260 = new ttypes.VectorEntry();
-            elem260.read(input);
-            this.merged.push(elem260);
+          const _rtmp3263 = input.readListBegin();
+          const _size262 = _rtmp3263.size || 0;
+          for (let _i264 = 0; _i264 < _size262; ++_i264) {
+            let elem265 = null;
+            elem265 = new ttypes.VectorEntry();
+            elem265.read(input);
+            this.merged.push(elem265);
           }
           input.readListEnd();
         } else {
@@ -9295,10 +9448,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.vector !== null && this.vector !== undefined) {
       output.writeFieldBegin('vector', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.vector.length);
-      for (let iter261 in this.vector) {
-        if (this.vector.hasOwnProperty(iter261)) {
-          iter261 = this.vector[iter261];
-          iter261.write(output);
+      for (let iter266 in this.vector) {
+        if (this.vector.hasOwnProperty(iter266)) {
+          iter266 = this.vector[iter266];
+          iter266.write(output);
         }
       }
       output.writeListEnd();
@@ -9322,10 +9475,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.forgotten !== null && this.forgotten !== undefined) {
       output.writeFieldBegin('forgotten', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.forgotten.length);
-      for (let iter262 in this.forgotten) {
-        if (this.forgotten.hasOwnProperty(iter262)) {
-          iter262 = this.forgotten[iter262];
-          iter262.write(output);
+      for (let iter267 in this.forgotten) {
+        if (this.forgotten.hasOwnProperty(iter267)) {
+          iter267 = this.forgotten[iter267];
+          iter267.write(output);
         }
       }
       output.writeListEnd();
@@ -9334,10 +9487,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.lost !== null && this.lost !== undefined) {
       output.writeFieldBegin('lost', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.lost.length);
-      for (let iter263 in this.lost) {
-        if (this.lost.hasOwnProperty(iter263)) {
-          iter263 = this.lost[iter263];
-          iter263.write(output);
+      for (let iter268 in this.lost) {
+        if (this.lost.hasOwnProperty(iter268)) {
+          iter268 = this.lost[iter268];
+          iter268.write(output);
         }
       }
       output.writeListEnd();
@@ -9346,10 +9499,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.merged !== null && this.merged !== undefined) {
       output.writeFieldBegin('merged', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.merged.length);
-      for (let iter264 in this.merged) {
-        if (this.merged.hasOwnProperty(iter264)) {
-          iter264 = this.merged[iter264];
-          iter264.write(output);
+      for (let iter269 in this.merged) {
+        if (this.merged.hasOwnProperty(iter269)) {
+          iter269 = this.merged[iter269];
+          iter269.write(output);
         }
       }
       output.writeListEnd();
@@ -9676,13 +9829,13 @@ const Restamping = module.exports.Restamping = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.runs = [];
-          const _rtmp3266 = input.readListBegin();
-          const _size265 = _rtmp3266.size || 0;
-          for (let _i267 = 0; _i267 < _size265; ++_i267) {
-            let elem268 = null;
-            elem268 = new ttypes.RestampedRun();
-            elem268.read(input);
-            this.runs.push(elem268);
+          const _rtmp3271 = input.readListBegin();
+          const _size270 = _rtmp3271.size || 0;
+          for (let _i272 = 0; _i272 < _size270; ++_i272) {
+            let elem273 = null;
+            elem273 = new ttypes.RestampedRun();
+            elem273.read(input);
+            this.runs.push(elem273);
           }
           input.readListEnd();
         } else {
@@ -9692,13 +9845,13 @@ const Restamping = module.exports.Restamping = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.shifts = [];
-          const _rtmp3270 = input.readListBegin();
-          const _size269 = _rtmp3270.size || 0;
-          for (let _i271 = 0; _i271 < _size269; ++_i271) {
-            let elem272 = null;
-            elem272 = new ttypes.RangeShift();
-            elem272.read(input);
-            this.shifts.push(elem272);
+          const _rtmp3275 = input.readListBegin();
+          const _size274 = _rtmp3275.size || 0;
+          for (let _i276 = 0; _i276 < _size274; ++_i276) {
+            let elem277 = null;
+            elem277 = new ttypes.RangeShift();
+            elem277.read(input);
+            this.shifts.push(elem277);
           }
           input.readListEnd();
         } else {
@@ -9729,10 +9882,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.runs !== null && this.runs !== undefined) {
       output.writeFieldBegin('runs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.runs.length);
-      for (let iter273 in this.runs) {
-        if (this.runs.hasOwnProperty(iter273)) {
-          iter273 = this.runs[iter273];
-          iter273.write(output);
+      for (let iter278 in this.runs) {
+        if (this.runs.hasOwnProperty(iter278)) {
+          iter278 = this.runs[iter278];
+          iter278.write(output);
         }
       }
       output.writeListEnd();
@@ -9741,10 +9894,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.shifts !== null && this.shifts !== undefined) {
       output.writeFieldBegin('shifts', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.shifts.length);
-      for (let iter274 in this.shifts) {
-        if (this.shifts.hasOwnProperty(iter274)) {
-          iter274 = this.shifts[iter274];
-          iter274.write(output);
+      for (let iter279 in this.shifts) {
+        if (this.shifts.hasOwnProperty(iter279)) {
+          iter279 = this.shifts[iter279];
+          iter279.write(output);
         }
       }
       output.writeListEnd();
@@ -10617,13 +10770,13 @@ const Report = module.exports.Report = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.attestations = [];
-          const _rtmp3276 = input.readListBegin();
-          const _size275 = _rtmp3276.size || 0;
-          for (let _i277 = 0; _i277 < _size275; ++_i277) {
-            let elem278 = null;
-            elem278 = new ttypes.Attestation();
-            elem278.read(input);
-            this.attestations.push(elem278);
+          const _rtmp3281 = input.readListBegin();
+          const _size280 = _rtmp3281.size || 0;
+          for (let _i282 = 0; _i282 < _size280; ++_i282) {
+            let elem283 = null;
+            elem283 = new ttypes.Attestation();
+            elem283.read(input);
+            this.attestations.push(elem283);
           }
           input.readListEnd();
         } else {
@@ -10633,13 +10786,13 @@ const Report = module.exports.Report = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3280 = input.readListBegin();
-          const _size279 = _rtmp3280.size || 0;
-          for (let _i281 = 0; _i281 < _size279; ++_i281) {
-            let elem282 = null;
-            elem282 = new ttypes.Origin();
-            elem282.read(input);
-            this.retired.push(elem282);
+          const _rtmp3285 = input.readListBegin();
+          const _size284 = _rtmp3285.size || 0;
+          for (let _i286 = 0; _i286 < _size284; ++_i286) {
+            let elem287 = null;
+            elem287 = new ttypes.Origin();
+            elem287.read(input);
+            this.retired.push(elem287);
           }
           input.readListEnd();
         } else {
@@ -10660,10 +10813,10 @@ const Report = module.exports.Report = class {
     if (this.attestations !== null && this.attestations !== undefined) {
       output.writeFieldBegin('attestations', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.attestations.length);
-      for (let iter283 in this.attestations) {
-        if (this.attestations.hasOwnProperty(iter283)) {
-          iter283 = this.attestations[iter283];
-          iter283.write(output);
+      for (let iter288 in this.attestations) {
+        if (this.attestations.hasOwnProperty(iter288)) {
+          iter288 = this.attestations[iter288];
+          iter288.write(output);
         }
       }
       output.writeListEnd();
@@ -10672,10 +10825,10 @@ const Report = module.exports.Report = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter284 in this.retired) {
-        if (this.retired.hasOwnProperty(iter284)) {
-          iter284 = this.retired[iter284];
-          iter284.write(output);
+      for (let iter289 in this.retired) {
+        if (this.retired.hasOwnProperty(iter289)) {
+          iter289 = this.retired[iter289];
+          iter289.write(output);
         }
       }
       output.writeListEnd();
@@ -10729,13 +10882,13 @@ const Survey = module.exports.Survey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3286 = input.readListBegin();
-          const _size285 = _rtmp3286.size || 0;
-          for (let _i287 = 0; _i287 < _size285; ++_i287) {
-            let elem288 = null;
-            elem288 = new ttypes.VectorEntry();
-            elem288.read(input);
-            this.writes.push(elem288);
+          const _rtmp3291 = input.readListBegin();
+          const _size290 = _rtmp3291.size || 0;
+          for (let _i292 = 0; _i292 < _size290; ++_i292) {
+            let elem293 = null;
+            elem293 = new ttypes.VectorEntry();
+            elem293.read(input);
+            this.writes.push(elem293);
           }
           input.readListEnd();
         } else {
@@ -10745,13 +10898,13 @@ const Survey = module.exports.Survey = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.whole = [];
-          const _rtmp3290 = input.readListBegin();
-          const _size289 = _rtmp3290.size || 0;
-          for (let _i291 = 0; _i291 < _size289; ++_i291) {
-            let elem292 = null;
-            elem292 = new ttypes.VectorEntry();
-            elem292.read(input);
-            this.whole.push(elem292);
+          const _rtmp3295 = input.readListBegin();
+          const _size294 = _rtmp3295.size || 0;
+          for (let _i296 = 0; _i296 < _size294; ++_i296) {
+            let elem297 = null;
+            elem297 = new ttypes.VectorEntry();
+            elem297.read(input);
+            this.whole.push(elem297);
           }
           input.readListEnd();
         } else {
@@ -10777,10 +10930,10 @@ const Survey = module.exports.Survey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter293 in this.writes) {
-        if (this.writes.hasOwnProperty(iter293)) {
-          iter293 = this.writes[iter293];
-          iter293.write(output);
+      for (let iter298 in this.writes) {
+        if (this.writes.hasOwnProperty(iter298)) {
+          iter298 = this.writes[iter298];
+          iter298.write(output);
         }
       }
       output.writeListEnd();
@@ -10789,10 +10942,10 @@ const Survey = module.exports.Survey = class {
     if (this.whole !== null && this.whole !== undefined) {
       output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter294 in this.whole) {
-        if (this.whole.hasOwnProperty(iter294)) {
-          iter294 = this.whole[iter294];
-          iter294.write(output);
+      for (let iter299 in this.whole) {
+        if (this.whole.hasOwnProperty(iter299)) {
+          iter299 = this.whole[iter299];
+          iter299.write(output);
         }
       }
       output.writeListEnd();
@@ -10860,13 +11013,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.holds = [];
-          const _rtmp3296 = input.readListBegin();
-          const _size295 = _rtmp3296.size || 0;
-          for (let _i297 = 0; _i297 < _size295; ++_i297) {
-            let elem298 = null;
-            elem298 = new ttypes.VectorEntry();
-            elem298.read(input);
-            this.holds.push(elem298);
+          const _rtmp3301 = input.readListBegin();
+          const _size300 = _rtmp3301.size || 0;
+          for (let _i302 = 0; _i302 < _size300; ++_i302) {
+            let elem303 = null;
+            elem303 = new ttypes.VectorEntry();
+            elem303.read(input);
+            this.holds.push(elem303);
           }
           input.readListEnd();
         } else {
@@ -10876,13 +11029,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.beyond = [];
-          const _rtmp3300 = input.readListBegin();
-          const _size299 = _rtmp3300.size || 0;
-          for (let _i301 = 0; _i301 < _size299; ++_i301) {
-            let elem302 = null;
-            elem302 = new ttypes.VectorEntry();
-            elem302.read(input);
-            this.beyond.push(elem302);
+          const _rtmp3305 = input.readListBegin();
+          const _size304 = _rtmp3305.size || 0;
+          for (let _i306 = 0; _i306 < _size304; ++_i306) {
+            let elem307 = null;
+            elem307 = new ttypes.VectorEntry();
+            elem307.read(input);
+            this.beyond.push(elem307);
           }
           input.readListEnd();
         } else {
@@ -10913,10 +11066,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.holds !== null && this.holds !== undefined) {
       output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter303 in this.holds) {
-        if (this.holds.hasOwnProperty(iter303)) {
-          iter303 = this.holds[iter303];
-          iter303.write(output);
+      for (let iter308 in this.holds) {
+        if (this.holds.hasOwnProperty(iter308)) {
+          iter308 = this.holds[iter308];
+          iter308.write(output);
         }
       }
       output.writeListEnd();
@@ -10925,10 +11078,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.beyond !== null && this.beyond !== undefined) {
       output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter304 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter304)) {
-          iter304 = this.beyond[iter304];
-          iter304.write(output);
+      for (let iter309 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter309)) {
+          iter309 = this.beyond[iter309];
+          iter309.write(output);
         }
       }
       output.writeListEnd();
@@ -11114,13 +11267,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3306 = input.readListBegin();
-          const _size305 = _rtmp3306.size || 0;
-          for (let _i307 = 0; _i307 < _size305; ++_i307) {
-            let elem308 = null;
-            elem308 = new ttypes.VectorEntry();
-            elem308.read(input);
-            this.seen.push(elem308);
+          const _rtmp3311 = input.readListBegin();
+          const _size310 = _rtmp3311.size || 0;
+          for (let _i312 = 0; _i312 < _size310; ++_i312) {
+            let elem313 = null;
+            elem313 = new ttypes.VectorEntry();
+            elem313.read(input);
+            this.seen.push(elem313);
           }
           input.readListEnd();
         } else {
@@ -11168,13 +11321,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3310 = input.readListBegin();
-          const _size309 = _rtmp3310.size || 0;
-          for (let _i311 = 0; _i311 < _size309; ++_i311) {
-            let elem312 = null;
-            elem312 = new ttypes.VectorEntry();
-            elem312.read(input);
-            this.replaced.push(elem312);
+          const _rtmp3315 = input.readListBegin();
+          const _size314 = _rtmp3315.size || 0;
+          for (let _i316 = 0; _i316 < _size314; ++_i316) {
+            let elem317 = null;
+            elem317 = new ttypes.VectorEntry();
+            elem317.read(input);
+            this.replaced.push(elem317);
           }
           input.readListEnd();
         } else {
@@ -11213,13 +11366,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3314 = input.readListBegin();
-          const _size313 = _rtmp3314.size || 0;
-          for (let _i315 = 0; _i315 < _size313; ++_i315) {
-            let elem316 = null;
-            elem316 = new ttypes.Correction();
-            elem316.read(input);
-            this.corrections.push(elem316);
+          const _rtmp3319 = input.readListBegin();
+          const _size318 = _rtmp3319.size || 0;
+          for (let _i320 = 0; _i320 < _size318; ++_i320) {
+            let elem321 = null;
+            elem321 = new ttypes.Correction();
+            elem321.read(input);
+            this.corrections.push(elem321);
           }
           input.readListEnd();
         } else {
@@ -11237,13 +11390,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3318 = input.readListBegin();
-          const _size317 = _rtmp3318.size || 0;
-          for (let _i319 = 0; _i319 < _size317; ++_i319) {
-            let elem320 = null;
-            elem320 = new ttypes.OriginStarts();
-            elem320.read(input);
-            this.starts.push(elem320);
+          const _rtmp3323 = input.readListBegin();
+          const _size322 = _rtmp3323.size || 0;
+          for (let _i324 = 0; _i324 < _size322; ++_i324) {
+            let elem325 = null;
+            elem325 = new ttypes.OriginStarts();
+            elem325.read(input);
+            this.starts.push(elem325);
           }
           input.readListEnd();
         } else {
@@ -11253,13 +11406,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 19:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3322 = input.readListBegin();
-          const _size321 = _rtmp3322.size || 0;
-          for (let _i323 = 0; _i323 < _size321; ++_i323) {
-            let elem324 = null;
-            elem324 = new ttypes.Fork();
-            elem324.read(input);
-            this.forks.push(elem324);
+          const _rtmp3327 = input.readListBegin();
+          const _size326 = _rtmp3327.size || 0;
+          for (let _i328 = 0; _i328 < _size326; ++_i328) {
+            let elem329 = null;
+            elem329 = new ttypes.Fork();
+            elem329.read(input);
+            this.forks.push(elem329);
           }
           input.readListEnd();
         } else {
@@ -11269,13 +11422,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 20:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3326 = input.readListBegin();
-          const _size325 = _rtmp3326.size || 0;
-          for (let _i327 = 0; _i327 < _size325; ++_i327) {
-            let elem328 = null;
-            elem328 = new ttypes.Gap();
-            elem328.read(input);
-            this.gaps.push(elem328);
+          const _rtmp3331 = input.readListBegin();
+          const _size330 = _rtmp3331.size || 0;
+          for (let _i332 = 0; _i332 < _size330; ++_i332) {
+            let elem333 = null;
+            elem333 = new ttypes.Gap();
+            elem333.read(input);
+            this.gaps.push(elem333);
           }
           input.readListEnd();
         } else {
@@ -11308,13 +11461,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 24:
         if (ftype == Thrift.Type.LIST) {
           this.recovered = [];
-          const _rtmp3330 = input.readListBegin();
-          const _size329 = _rtmp3330.size || 0;
-          for (let _i331 = 0; _i331 < _size329; ++_i331) {
-            let elem332 = null;
-            elem332 = new ttypes.RecoveredRuns();
-            elem332.read(input);
-            this.recovered.push(elem332);
+          const _rtmp3335 = input.readListBegin();
+          const _size334 = _rtmp3335.size || 0;
+          for (let _i336 = 0; _i336 < _size334; ++_i336) {
+            let elem337 = null;
+            elem337 = new ttypes.RecoveredRuns();
+            elem337.read(input);
+            this.recovered.push(elem337);
           }
           input.readListEnd();
         } else {
@@ -11346,13 +11499,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 28:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3334 = input.readListBegin();
-          const _size333 = _rtmp3334.size || 0;
-          for (let _i335 = 0; _i335 < _size333; ++_i335) {
-            let elem336 = null;
-            elem336 = new ttypes.VectorEntry();
-            elem336.read(input);
-            this.target.push(elem336);
+          const _rtmp3339 = input.readListBegin();
+          const _size338 = _rtmp3339.size || 0;
+          for (let _i340 = 0; _i340 < _size338; ++_i340) {
+            let elem341 = null;
+            elem341 = new ttypes.VectorEntry();
+            elem341.read(input);
+            this.target.push(elem341);
           }
           input.readListEnd();
         } else {
@@ -11369,13 +11522,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 30:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3338 = input.readListBegin();
-          const _size337 = _rtmp3338.size || 0;
-          for (let _i339 = 0; _i339 < _size337; ++_i339) {
-            let elem340 = null;
-            elem340 = new ttypes.Survey();
-            elem340.read(input);
-            this.surveys.push(elem340);
+          const _rtmp3343 = input.readListBegin();
+          const _size342 = _rtmp3343.size || 0;
+          for (let _i344 = 0; _i344 < _size342; ++_i344) {
+            let elem345 = null;
+            elem345 = new ttypes.Survey();
+            elem345.read(input);
+            this.surveys.push(elem345);
           }
           input.readListEnd();
         } else {
@@ -11385,13 +11538,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 31:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3342 = input.readListBegin();
-          const _size341 = _rtmp3342.size || 0;
-          for (let _i343 = 0; _i343 < _size341; ++_i343) {
-            let elem344 = null;
-            elem344 = new ttypes.SurveyAnswer();
-            elem344.read(input);
-            this.surveyAnswers.push(elem344);
+          const _rtmp3347 = input.readListBegin();
+          const _size346 = _rtmp3347.size || 0;
+          for (let _i348 = 0; _i348 < _size346; ++_i348) {
+            let elem349 = null;
+            elem349 = new ttypes.SurveyAnswer();
+            elem349.read(input);
+            this.surveyAnswers.push(elem349);
           }
           input.readListEnd();
         } else {
@@ -11427,10 +11580,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter345 in this.seen) {
-        if (this.seen.hasOwnProperty(iter345)) {
-          iter345 = this.seen[iter345];
-          iter345.write(output);
+      for (let iter350 in this.seen) {
+        if (this.seen.hasOwnProperty(iter350)) {
+          iter350 = this.seen[iter350];
+          iter350.write(output);
         }
       }
       output.writeListEnd();
@@ -11464,10 +11617,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter346 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter346)) {
-          iter346 = this.replaced[iter346];
-          iter346.write(output);
+      for (let iter351 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter351)) {
+          iter351 = this.replaced[iter351];
+          iter351.write(output);
         }
       }
       output.writeListEnd();
@@ -11496,10 +11649,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter347 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter347)) {
-          iter347 = this.corrections[iter347];
-          iter347.write(output);
+      for (let iter352 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter352)) {
+          iter352 = this.corrections[iter352];
+          iter352.write(output);
         }
       }
       output.writeListEnd();
@@ -11513,10 +11666,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter348 in this.starts) {
-        if (this.starts.hasOwnProperty(iter348)) {
-          iter348 = this.starts[iter348];
-          iter348.write(output);
+      for (let iter353 in this.starts) {
+        if (this.starts.hasOwnProperty(iter353)) {
+          iter353 = this.starts[iter353];
+          iter353.write(output);
         }
       }
       output.writeListEnd();
@@ -11525,10 +11678,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 19);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter349 in this.forks) {
-        if (this.forks.hasOwnProperty(iter349)) {
-          iter349 = this.forks[iter349];
-          iter349.write(output);
+      for (let iter354 in this.forks) {
+        if (this.forks.hasOwnProperty(iter354)) {
+          iter354 = this.forks[iter354];
+          iter354.write(output);
         }
       }
       output.writeListEnd();
@@ -11537,10 +11690,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 20);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter350 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter350)) {
-          iter350 = this.gaps[iter350];
-          iter350.write(output);
+      for (let iter355 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter355)) {
+          iter355 = this.gaps[iter355];
+          iter355.write(output);
         }
       }
       output.writeListEnd();
@@ -11564,10 +11717,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.recovered !== null && this.recovered !== undefined) {
       output.writeFieldBegin('recovered', Thrift.Type.LIST, 24);
       output.writeListBegin(Thrift.Type.STRUCT, this.recovered.length);
-      for (let iter351 in this.recovered) {
-        if (this.recovered.hasOwnProperty(iter351)) {
-          iter351 = this.recovered[iter351];
-          iter351.write(output);
+      for (let iter356 in this.recovered) {
+        if (this.recovered.hasOwnProperty(iter356)) {
+          iter356 = this.recovered[iter356];
+          iter356.write(output);
         }
       }
       output.writeListEnd();
@@ -11591,10 +11744,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 28);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter352 in this.target) {
-        if (this.target.hasOwnProperty(iter352)) {
-          iter352 = this.target[iter352];
-          iter352.write(output);
+      for (let iter357 in this.target) {
+        if (this.target.hasOwnProperty(iter357)) {
+          iter357 = this.target[iter357];
+          iter357.write(output);
         }
       }
       output.writeListEnd();
@@ -11608,10 +11761,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 30);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter353 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter353)) {
-          iter353 = this.surveys[iter353];
-          iter353.write(output);
+      for (let iter358 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter358)) {
+          iter358 = this.surveys[iter358];
+          iter358.write(output);
         }
       }
       output.writeListEnd();
@@ -11620,10 +11773,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 31);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter354 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter354)) {
-          iter354 = this.surveyAnswers[iter354];
-          iter354.write(output);
+      for (let iter359 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter359)) {
+          iter359 = this.surveyAnswers[iter359];
+          iter359.write(output);
         }
       }
       output.writeListEnd();
@@ -12095,13 +12248,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3356 = input.readListBegin();
-          const _size355 = _rtmp3356.size || 0;
-          for (let _i357 = 0; _i357 < _size355; ++_i357) {
-            let elem358 = null;
-            elem358 = new ttypes.VectorEntry();
-            elem358.read(input);
-            this.fresh.push(elem358);
+          const _rtmp3361 = input.readListBegin();
+          const _size360 = _rtmp3361.size || 0;
+          for (let _i362 = 0; _i362 < _size360; ++_i362) {
+            let elem363 = null;
+            elem363 = new ttypes.VectorEntry();
+            elem363.read(input);
+            this.fresh.push(elem363);
           }
           input.readListEnd();
         } else {
@@ -12111,12 +12264,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3360 = input.readListBegin();
-          const _size359 = _rtmp3360.size || 0;
-          for (let _i361 = 0; _i361 < _size359; ++_i361) {
-            let elem362 = null;
-            elem362 = input.readString();
-            this.told.push(elem362);
+          const _rtmp3365 = input.readListBegin();
+          const _size364 = _rtmp3365.size || 0;
+          for (let _i366 = 0; _i366 < _size364; ++_i366) {
+            let elem367 = null;
+            elem367 = input.readString();
+            this.told.push(elem367);
           }
           input.readListEnd();
         } else {
@@ -12126,13 +12279,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3364 = input.readListBegin();
-          const _size363 = _rtmp3364.size || 0;
-          for (let _i365 = 0; _i365 < _size363; ++_i365) {
-            let elem366 = null;
-            elem366 = new ttypes.Survey();
-            elem366.read(input);
-            this.surveys.push(elem366);
+          const _rtmp3369 = input.readListBegin();
+          const _size368 = _rtmp3369.size || 0;
+          for (let _i370 = 0; _i370 < _size368; ++_i370) {
+            let elem371 = null;
+            elem371 = new ttypes.Survey();
+            elem371.read(input);
+            this.surveys.push(elem371);
           }
           input.readListEnd();
         } else {
@@ -12142,13 +12295,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3368 = input.readListBegin();
-          const _size367 = _rtmp3368.size || 0;
-          for (let _i369 = 0; _i369 < _size367; ++_i369) {
-            let elem370 = null;
-            elem370 = new ttypes.SurveyAnswer();
-            elem370.read(input);
-            this.surveyAnswers.push(elem370);
+          const _rtmp3373 = input.readListBegin();
+          const _size372 = _rtmp3373.size || 0;
+          for (let _i374 = 0; _i374 < _size372; ++_i374) {
+            let elem375 = null;
+            elem375 = new ttypes.SurveyAnswer();
+            elem375.read(input);
+            this.surveyAnswers.push(elem375);
           }
           input.readListEnd();
         } else {
@@ -12191,10 +12344,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter371 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter371)) {
-          iter371 = this.fresh[iter371];
-          iter371.write(output);
+      for (let iter376 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter376)) {
+          iter376 = this.fresh[iter376];
+          iter376.write(output);
         }
       }
       output.writeListEnd();
@@ -12203,10 +12356,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter372 in this.told) {
-        if (this.told.hasOwnProperty(iter372)) {
-          iter372 = this.told[iter372];
-          output.writeString(iter372);
+      for (let iter377 in this.told) {
+        if (this.told.hasOwnProperty(iter377)) {
+          iter377 = this.told[iter377];
+          output.writeString(iter377);
         }
       }
       output.writeListEnd();
@@ -12215,10 +12368,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter373 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter373)) {
-          iter373 = this.surveys[iter373];
-          iter373.write(output);
+      for (let iter378 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter378)) {
+          iter378 = this.surveys[iter378];
+          iter378.write(output);
         }
       }
       output.writeListEnd();
@@ -12227,10 +12380,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter374 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter374)) {
-          iter374 = this.surveyAnswers[iter374];
-          iter374.write(output);
+      for (let iter379 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter379)) {
+          iter379 = this.surveyAnswers[iter379];
+          iter379.write(output);
         }
       }
       output.writeListEnd();
@@ -12897,12 +13050,12 @@ const Grants = module.exports.Grants = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.readKeys = [];
-          const _rtmp3376 = input.readListBegin();
-          const _size375 = _rtmp3376.size || 0;
-          for (let _i377 = 0; _i377 < _size375; ++_i377) {
-            let elem378 = null;
-            elem378 = input.readString();
-            this.readKeys.push(elem378);
+          const _rtmp3381 = input.readListBegin();
+          const _size380 = _rtmp3381.size || 0;
+          for (let _i382 = 0; _i382 < _size380; ++_i382) {
+            let elem383 = null;
+            elem383 = input.readString();
+            this.readKeys.push(elem383);
           }
           input.readListEnd();
         } else {
@@ -12912,12 +13065,12 @@ const Grants = module.exports.Grants = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writeKeys = [];
-          const _rtmp3380 = input.readListBegin();
-          const _size379 = _rtmp3380.size || 0;
-          for (let _i381 = 0; _i381 < _size379; ++_i381) {
-            let elem382 = null;
-            elem382 = input.readString();
-            this.writeKeys.push(elem382);
+          const _rtmp3385 = input.readListBegin();
+          const _size384 = _rtmp3385.size || 0;
+          for (let _i386 = 0; _i386 < _size384; ++_i386) {
+            let elem387 = null;
+            elem387 = input.readString();
+            this.writeKeys.push(elem387);
           }
           input.readListEnd();
         } else {
@@ -12927,12 +13080,12 @@ const Grants = module.exports.Grants = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.replicate = [];
-          const _rtmp3384 = input.readListBegin();
-          const _size383 = _rtmp3384.size || 0;
-          for (let _i385 = 0; _i385 < _size383; ++_i385) {
-            let elem386 = null;
-            elem386 = input.readString();
-            this.replicate.push(elem386);
+          const _rtmp3389 = input.readListBegin();
+          const _size388 = _rtmp3389.size || 0;
+          for (let _i390 = 0; _i390 < _size388; ++_i390) {
+            let elem391 = null;
+            elem391 = input.readString();
+            this.replicate.push(elem391);
           }
           input.readListEnd();
         } else {
@@ -12942,12 +13095,12 @@ const Grants = module.exports.Grants = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.admin = [];
-          const _rtmp3388 = input.readListBegin();
-          const _size387 = _rtmp3388.size || 0;
-          for (let _i389 = 0; _i389 < _size387; ++_i389) {
-            let elem390 = null;
-            elem390 = input.readString();
-            this.admin.push(elem390);
+          const _rtmp3393 = input.readListBegin();
+          const _size392 = _rtmp3393.size || 0;
+          for (let _i394 = 0; _i394 < _size392; ++_i394) {
+            let elem395 = null;
+            elem395 = input.readString();
+            this.admin.push(elem395);
           }
           input.readListEnd();
         } else {
@@ -12957,12 +13110,12 @@ const Grants = module.exports.Grants = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.readDatabases = [];
-          const _rtmp3392 = input.readListBegin();
-          const _size391 = _rtmp3392.size || 0;
-          for (let _i393 = 0; _i393 < _size391; ++_i393) {
-            let elem394 = null;
-            elem394 = input.readString();
-            this.readDatabases.push(elem394);
+          const _rtmp3397 = input.readListBegin();
+          const _size396 = _rtmp3397.size || 0;
+          for (let _i398 = 0; _i398 < _size396; ++_i398) {
+            let elem399 = null;
+            elem399 = input.readString();
+            this.readDatabases.push(elem399);
           }
           input.readListEnd();
         } else {
@@ -12972,12 +13125,12 @@ const Grants = module.exports.Grants = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.writeDatabases = [];
-          const _rtmp3396 = input.readListBegin();
-          const _size395 = _rtmp3396.size || 0;
-          for (let _i397 = 0; _i397 < _size395; ++_i397) {
-            let elem398 = null;
-            elem398 = input.readString();
-            this.writeDatabases.push(elem398);
+          const _rtmp3401 = input.readListBegin();
+          const _size400 = _rtmp3401.size || 0;
+          for (let _i402 = 0; _i402 < _size400; ++_i402) {
+            let elem403 = null;
+            elem403 = input.readString();
+            this.writeDatabases.push(elem403);
           }
           input.readListEnd();
         } else {
@@ -12987,12 +13140,12 @@ const Grants = module.exports.Grants = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.readSubtrees = [];
-          const _rtmp3400 = input.readListBegin();
-          const _size399 = _rtmp3400.size || 0;
-          for (let _i401 = 0; _i401 < _size399; ++_i401) {
-            let elem402 = null;
-            elem402 = input.readString();
-            this.readSubtrees.push(elem402);
+          const _rtmp3405 = input.readListBegin();
+          const _size404 = _rtmp3405.size || 0;
+          for (let _i406 = 0; _i406 < _size404; ++_i406) {
+            let elem407 = null;
+            elem407 = input.readString();
+            this.readSubtrees.push(elem407);
           }
           input.readListEnd();
         } else {
@@ -13002,12 +13155,12 @@ const Grants = module.exports.Grants = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.writeSubtrees = [];
-          const _rtmp3404 = input.readListBegin();
-          const _size403 = _rtmp3404.size || 0;
-          for (let _i405 = 0; _i405 < _size403; ++_i405) {
-            let elem406 = null;
-            elem406 = input.readString();
-            this.writeSubtrees.push(elem406);
+          const _rtmp3409 = input.readListBegin();
+          const _size408 = _rtmp3409.size || 0;
+          for (let _i410 = 0; _i410 < _size408; ++_i410) {
+            let elem411 = null;
+            elem411 = input.readString();
+            this.writeSubtrees.push(elem411);
           }
           input.readListEnd();
         } else {
@@ -13028,10 +13181,10 @@ const Grants = module.exports.Grants = class {
     if (this.readKeys !== null && this.readKeys !== undefined) {
       output.writeFieldBegin('readKeys', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.readKeys.length);
-      for (let iter407 in this.readKeys) {
-        if (this.readKeys.hasOwnProperty(iter407)) {
-          iter407 = this.readKeys[iter407];
-          output.writeString(iter407);
+      for (let iter412 in this.readKeys) {
+        if (this.readKeys.hasOwnProperty(iter412)) {
+          iter412 = this.readKeys[iter412];
+          output.writeString(iter412);
         }
       }
       output.writeListEnd();
@@ -13040,10 +13193,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeKeys !== null && this.writeKeys !== undefined) {
       output.writeFieldBegin('writeKeys', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRING, this.writeKeys.length);
-      for (let iter408 in this.writeKeys) {
-        if (this.writeKeys.hasOwnProperty(iter408)) {
-          iter408 = this.writeKeys[iter408];
-          output.writeString(iter408);
+      for (let iter413 in this.writeKeys) {
+        if (this.writeKeys.hasOwnProperty(iter413)) {
+          iter413 = this.writeKeys[iter413];
+          output.writeString(iter413);
         }
       }
       output.writeListEnd();
@@ -13052,10 +13205,10 @@ const Grants = module.exports.Grants = class {
     if (this.replicate !== null && this.replicate !== undefined) {
       output.writeFieldBegin('replicate', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.replicate.length);
-      for (let iter409 in this.replicate) {
-        if (this.replicate.hasOwnProperty(iter409)) {
-          iter409 = this.replicate[iter409];
-          output.writeString(iter409);
+      for (let iter414 in this.replicate) {
+        if (this.replicate.hasOwnProperty(iter414)) {
+          iter414 = this.replicate[iter414];
+          output.writeString(iter414);
         }
       }
       output.writeListEnd();
@@ -13064,10 +13217,10 @@ const Grants = module.exports.Grants = class {
     if (this.admin !== null && this.admin !== undefined) {
       output.writeFieldBegin('admin', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRING, this.admin.length);
-      for (let iter410 in this.admin) {
-        if (this.admin.hasOwnProperty(iter410)) {
-          iter410 = this.admin[iter410];
-          output.writeString(iter410);
+      for (let iter415 in this.admin) {
+        if (this.admin.hasOwnProperty(iter415)) {
+          iter415 = this.admin[iter415];
+          output.writeString(iter415);
         }
       }
       output.writeListEnd();
@@ -13076,10 +13229,10 @@ const Grants = module.exports.Grants = class {
     if (this.readDatabases !== null && this.readDatabases !== undefined) {
       output.writeFieldBegin('readDatabases', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.readDatabases.length);
-      for (let iter411 in this.readDatabases) {
-        if (this.readDatabases.hasOwnProperty(iter411)) {
-          iter411 = this.readDatabases[iter411];
-          output.writeString(iter411);
+      for (let iter416 in this.readDatabases) {
+        if (this.readDatabases.hasOwnProperty(iter416)) {
+          iter416 = this.readDatabases[iter416];
+          output.writeString(iter416);
         }
       }
       output.writeListEnd();
@@ -13088,10 +13241,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeDatabases !== null && this.writeDatabases !== undefined) {
       output.writeFieldBegin('writeDatabases', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRING, this.writeDatabases.length);
-      for (let iter412 in this.writeDatabases) {
-        if (this.writeDatabases.hasOwnProperty(iter412)) {
-          iter412 = this.writeDatabases[iter412];
-          output.writeString(iter412);
+      for (let iter417 in this.writeDatabases) {
+        if (this.writeDatabases.hasOwnProperty(iter417)) {
+          iter417 = this.writeDatabases[iter417];
+          output.writeString(iter417);
         }
       }
       output.writeListEnd();
@@ -13100,10 +13253,10 @@ const Grants = module.exports.Grants = class {
     if (this.readSubtrees !== null && this.readSubtrees !== undefined) {
       output.writeFieldBegin('readSubtrees', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.readSubtrees.length);
-      for (let iter413 in this.readSubtrees) {
-        if (this.readSubtrees.hasOwnProperty(iter413)) {
-          iter413 = this.readSubtrees[iter413];
-          output.writeString(iter413);
+      for (let iter418 in this.readSubtrees) {
+        if (this.readSubtrees.hasOwnProperty(iter418)) {
+          iter418 = this.readSubtrees[iter418];
+          output.writeString(iter418);
         }
       }
       output.writeListEnd();
@@ -13112,10 +13265,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeSubtrees !== null && this.writeSubtrees !== undefined) {
       output.writeFieldBegin('writeSubtrees', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRING, this.writeSubtrees.length);
-      for (let iter414 in this.writeSubtrees) {
-        if (this.writeSubtrees.hasOwnProperty(iter414)) {
-          iter414 = this.writeSubtrees[iter414];
-          output.writeString(iter414);
+      for (let iter419 in this.writeSubtrees) {
+        if (this.writeSubtrees.hasOwnProperty(iter419)) {
+          iter419 = this.writeSubtrees[iter419];
+          output.writeString(iter419);
         }
       }
       output.writeListEnd();
@@ -13241,13 +13394,13 @@ const Clocks = module.exports.Clocks = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3416 = input.readListBegin();
-          const _size415 = _rtmp3416.size || 0;
-          for (let _i417 = 0; _i417 < _size415; ++_i417) {
-            let elem418 = null;
-            elem418 = new ttypes.PeerClock();
-            elem418.read(input);
-            this.peers.push(elem418);
+          const _rtmp3421 = input.readListBegin();
+          const _size420 = _rtmp3421.size || 0;
+          for (let _i422 = 0; _i422 < _size420; ++_i422) {
+            let elem423 = null;
+            elem423 = new ttypes.PeerClock();
+            elem423.read(input);
+            this.peers.push(elem423);
           }
           input.readListEnd();
         } else {
@@ -13278,10 +13431,10 @@ const Clocks = module.exports.Clocks = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.peers.length);
-      for (let iter419 in this.peers) {
-        if (this.peers.hasOwnProperty(iter419)) {
-          iter419 = this.peers[iter419];
-          iter419.write(output);
+      for (let iter424 in this.peers) {
+        if (this.peers.hasOwnProperty(iter424)) {
+          iter424 = this.peers[iter424];
+          iter424.write(output);
         }
       }
       output.writeListEnd();
@@ -13434,13 +13587,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3421 = input.readListBegin();
-          const _size420 = _rtmp3421.size || 0;
-          for (let _i422 = 0; _i422 < _size420; ++_i422) {
-            let elem423 = null;
-            elem423 = new ttypes.VectorEntry();
-            elem423.read(input);
-            this.seen.push(elem423);
+          const _rtmp3426 = input.readListBegin();
+          const _size425 = _rtmp3426.size || 0;
+          for (let _i427 = 0; _i427 < _size425; ++_i427) {
+            let elem428 = null;
+            elem428 = new ttypes.VectorEntry();
+            elem428.read(input);
+            this.seen.push(elem428);
           }
           input.readListEnd();
         } else {
@@ -13471,13 +13624,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3425 = input.readListBegin();
-          const _size424 = _rtmp3425.size || 0;
-          for (let _i426 = 0; _i426 < _size424; ++_i426) {
-            let elem427 = null;
-            elem427 = new ttypes.Origin();
-            elem427.read(input);
-            this.waitsFor.push(elem427);
+          const _rtmp3430 = input.readListBegin();
+          const _size429 = _rtmp3430.size || 0;
+          for (let _i431 = 0; _i431 < _size429; ++_i431) {
+            let elem432 = null;
+            elem432 = new ttypes.Origin();
+            elem432.read(input);
+            this.waitsFor.push(elem432);
           }
           input.readListEnd();
         } else {
@@ -13487,13 +13640,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3429 = input.readListBegin();
-          const _size428 = _rtmp3429.size || 0;
-          for (let _i430 = 0; _i430 < _size428; ++_i430) {
-            let elem431 = null;
-            elem431 = new ttypes.Origin();
-            elem431.read(input);
-            this.retired.push(elem431);
+          const _rtmp3434 = input.readListBegin();
+          const _size433 = _rtmp3434.size || 0;
+          for (let _i435 = 0; _i435 < _size433; ++_i435) {
+            let elem436 = null;
+            elem436 = new ttypes.Origin();
+            elem436.read(input);
+            this.retired.push(elem436);
           }
           input.readListEnd();
         } else {
@@ -13503,13 +13656,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3433 = input.readListBegin();
-          const _size432 = _rtmp3433.size || 0;
-          for (let _i434 = 0; _i434 < _size432; ++_i434) {
-            let elem435 = null;
-            elem435 = new ttypes.LinkStatus();
-            elem435.read(input);
-            this.links.push(elem435);
+          const _rtmp3438 = input.readListBegin();
+          const _size437 = _rtmp3438.size || 0;
+          for (let _i439 = 0; _i439 < _size437; ++_i439) {
+            let elem440 = null;
+            elem440 = new ttypes.LinkStatus();
+            elem440.read(input);
+            this.links.push(elem440);
           }
           input.readListEnd();
         } else {
@@ -13519,12 +13672,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3437 = input.readListBegin();
-          const _size436 = _rtmp3437.size || 0;
-          for (let _i438 = 0; _i438 < _size436; ++_i438) {
-            let elem439 = null;
-            elem439 = input.readString();
-            this.lacks.push(elem439);
+          const _rtmp3442 = input.readListBegin();
+          const _size441 = _rtmp3442.size || 0;
+          for (let _i443 = 0; _i443 < _size441; ++_i443) {
+            let elem444 = null;
+            elem444 = input.readString();
+            this.lacks.push(elem444);
           }
           input.readListEnd();
         } else {
@@ -13534,12 +13687,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3441 = input.readListBegin();
-          const _size440 = _rtmp3441.size || 0;
-          for (let _i442 = 0; _i442 < _size440; ++_i442) {
-            let elem443 = null;
-            elem443 = input.readString();
-            this.unmet.push(elem443);
+          const _rtmp3446 = input.readListBegin();
+          const _size445 = _rtmp3446.size || 0;
+          for (let _i447 = 0; _i447 < _size445; ++_i447) {
+            let elem448 = null;
+            elem448 = input.readString();
+            this.unmet.push(elem448);
           }
           input.readListEnd();
         } else {
@@ -13549,12 +13702,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3445 = input.readListBegin();
-          const _size444 = _rtmp3445.size || 0;
-          for (let _i446 = 0; _i446 < _size444; ++_i446) {
-            let elem447 = null;
-            elem447 = input.readString();
-            this.notices.push(elem447);
+          const _rtmp3450 = input.readListBegin();
+          const _size449 = _rtmp3450.size || 0;
+          for (let _i451 = 0; _i451 < _size449; ++_i451) {
+            let elem452 = null;
+            elem452 = input.readString();
+            this.notices.push(elem452);
           }
           input.readListEnd();
         } else {
@@ -13630,13 +13783,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.unclaimed = [];
-          const _rtmp3449 = input.readListBegin();
-          const _size448 = _rtmp3449.size || 0;
-          for (let _i450 = 0; _i450 < _size448; ++_i450) {
-            let elem451 = null;
-            elem451 = new ttypes.VectorEntry();
-            elem451.read(input);
-            this.unclaimed.push(elem451);
+          const _rtmp3454 = input.readListBegin();
+          const _size453 = _rtmp3454.size || 0;
+          for (let _i455 = 0; _i455 < _size453; ++_i455) {
+            let elem456 = null;
+            elem456 = new ttypes.VectorEntry();
+            elem456.read(input);
+            this.unclaimed.push(elem456);
           }
           input.readListEnd();
         } else {
@@ -13667,10 +13820,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter452 in this.seen) {
-        if (this.seen.hasOwnProperty(iter452)) {
-          iter452 = this.seen[iter452];
-          iter452.write(output);
+      for (let iter457 in this.seen) {
+        if (this.seen.hasOwnProperty(iter457)) {
+          iter457 = this.seen[iter457];
+          iter457.write(output);
         }
       }
       output.writeListEnd();
@@ -13694,10 +13847,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter453 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter453)) {
-          iter453 = this.waitsFor[iter453];
-          iter453.write(output);
+      for (let iter458 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter458)) {
+          iter458 = this.waitsFor[iter458];
+          iter458.write(output);
         }
       }
       output.writeListEnd();
@@ -13706,10 +13859,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter454 in this.retired) {
-        if (this.retired.hasOwnProperty(iter454)) {
-          iter454 = this.retired[iter454];
-          iter454.write(output);
+      for (let iter459 in this.retired) {
+        if (this.retired.hasOwnProperty(iter459)) {
+          iter459 = this.retired[iter459];
+          iter459.write(output);
         }
       }
       output.writeListEnd();
@@ -13718,10 +13871,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter455 in this.links) {
-        if (this.links.hasOwnProperty(iter455)) {
-          iter455 = this.links[iter455];
-          iter455.write(output);
+      for (let iter460 in this.links) {
+        if (this.links.hasOwnProperty(iter460)) {
+          iter460 = this.links[iter460];
+          iter460.write(output);
         }
       }
       output.writeListEnd();
@@ -13730,10 +13883,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter456 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter456)) {
-          iter456 = this.lacks[iter456];
-          output.writeString(iter456);
+      for (let iter461 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter461)) {
+          iter461 = this.lacks[iter461];
+          output.writeString(iter461);
         }
       }
       output.writeListEnd();
@@ -13742,10 +13895,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter457 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter457)) {
-          iter457 = this.unmet[iter457];
-          output.writeString(iter457);
+      for (let iter462 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter462)) {
+          iter462 = this.unmet[iter462];
+          output.writeString(iter462);
         }
       }
       output.writeListEnd();
@@ -13754,10 +13907,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter458 in this.notices) {
-        if (this.notices.hasOwnProperty(iter458)) {
-          iter458 = this.notices[iter458];
-          output.writeString(iter458);
+      for (let iter463 in this.notices) {
+        if (this.notices.hasOwnProperty(iter463)) {
+          iter463 = this.notices[iter463];
+          output.writeString(iter463);
         }
       }
       output.writeListEnd();
@@ -13811,10 +13964,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unclaimed !== null && this.unclaimed !== undefined) {
       output.writeFieldBegin('unclaimed', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.STRUCT, this.unclaimed.length);
-      for (let iter459 in this.unclaimed) {
-        if (this.unclaimed.hasOwnProperty(iter459)) {
-          iter459 = this.unclaimed[iter459];
-          iter459.write(output);
+      for (let iter464 in this.unclaimed) {
+        if (this.unclaimed.hasOwnProperty(iter464)) {
+          iter464 = this.unclaimed[iter464];
+          iter464.write(output);
         }
       }
       output.writeListEnd();
@@ -13869,12 +14022,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3461 = input.readListBegin();
-          const _size460 = _rtmp3461.size || 0;
-          for (let _i462 = 0; _i462 < _size460; ++_i462) {
-            let elem463 = null;
-            elem463 = input.readString();
-            this.peers.push(elem463);
+          const _rtmp3466 = input.readListBegin();
+          const _size465 = _rtmp3466.size || 0;
+          for (let _i467 = 0; _i467 < _size465; ++_i467) {
+            let elem468 = null;
+            elem468 = input.readString();
+            this.peers.push(elem468);
           }
           input.readListEnd();
         } else {
@@ -13923,10 +14076,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter464 in this.peers) {
-        if (this.peers.hasOwnProperty(iter464)) {
-          iter464 = this.peers[iter464];
-          output.writeString(iter464);
+      for (let iter469 in this.peers) {
+        if (this.peers.hasOwnProperty(iter469)) {
+          iter469 = this.peers[iter469];
+          output.writeString(iter469);
         }
       }
       output.writeListEnd();
@@ -14094,13 +14247,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = new ttypes.PullOutcome();
-            elem468.read(input);
-            this.outcomes.push(elem468);
+          const _rtmp3471 = input.readListBegin();
+          const _size470 = _rtmp3471.size || 0;
+          for (let _i472 = 0; _i472 < _size470; ++_i472) {
+            let elem473 = null;
+            elem473 = new ttypes.PullOutcome();
+            elem473.read(input);
+            this.outcomes.push(elem473);
           }
           input.readListEnd();
         } else {
@@ -14110,13 +14263,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3470 = input.readListBegin();
-          const _size469 = _rtmp3470.size || 0;
-          for (let _i471 = 0; _i471 < _size469; ++_i471) {
-            let elem472 = null;
-            elem472 = new ttypes.VectorEntry();
-            elem472.read(input);
-            this.seen.push(elem472);
+          const _rtmp3475 = input.readListBegin();
+          const _size474 = _rtmp3475.size || 0;
+          for (let _i476 = 0; _i476 < _size474; ++_i476) {
+            let elem477 = null;
+            elem477 = new ttypes.VectorEntry();
+            elem477.read(input);
+            this.seen.push(elem477);
           }
           input.readListEnd();
         } else {
@@ -14144,10 +14297,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter473 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter473)) {
-          iter473 = this.outcomes[iter473];
-          iter473.write(output);
+      for (let iter478 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter478)) {
+          iter478 = this.outcomes[iter478];
+          iter478.write(output);
         }
       }
       output.writeListEnd();
@@ -14156,10 +14309,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter474 in this.seen) {
-        if (this.seen.hasOwnProperty(iter474)) {
-          iter474 = this.seen[iter474];
-          iter474.write(output);
+      for (let iter479 in this.seen) {
+        if (this.seen.hasOwnProperty(iter479)) {
+          iter479 = this.seen[iter479];
+          iter479.write(output);
         }
       }
       output.writeListEnd();
@@ -14343,13 +14496,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3476 = input.readListBegin();
-          const _size475 = _rtmp3476.size || 0;
-          for (let _i477 = 0; _i477 < _size475; ++_i477) {
-            let elem478 = null;
-            elem478 = new ttypes.StoreEntry();
-            elem478.read(input);
-            this.entries.push(elem478);
+          const _rtmp3481 = input.readListBegin();
+          const _size480 = _rtmp3481.size || 0;
+          for (let _i482 = 0; _i482 < _size480; ++_i482) {
+            let elem483 = null;
+            elem483 = new ttypes.StoreEntry();
+            elem483.read(input);
+            this.entries.push(elem483);
           }
           input.readListEnd();
         } else {
@@ -14377,10 +14530,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter479 in this.entries) {
-        if (this.entries.hasOwnProperty(iter479)) {
-          iter479 = this.entries[iter479];
-          iter479.write(output);
+      for (let iter484 in this.entries) {
+        if (this.entries.hasOwnProperty(iter484)) {
+          iter484 = this.entries[iter484];
+          iter484.write(output);
         }
       }
       output.writeListEnd();
@@ -14685,13 +14838,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3481 = input.readListBegin();
-          const _size480 = _rtmp3481.size || 0;
-          for (let _i482 = 0; _i482 < _size480; ++_i482) {
-            let elem483 = null;
-            elem483 = new ttypes.LogEntry();
-            elem483.read(input);
-            this.entries.push(elem483);
+          const _rtmp3486 = input.readListBegin();
+          const _size485 = _rtmp3486.size || 0;
+          for (let _i487 = 0; _i487 < _size485; ++_i487) {
+            let elem488 = null;
+            elem488 = new ttypes.LogEntry();
+            elem488.read(input);
+            this.entries.push(elem488);
           }
           input.readListEnd();
         } else {
@@ -14719,10 +14872,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter484 in this.entries) {
-        if (this.entries.hasOwnProperty(iter484)) {
-          iter484 = this.entries[iter484];
-          iter484.write(output);
+      for (let iter489 in this.entries) {
+        if (this.entries.hasOwnProperty(iter489)) {
+          iter489 = this.entries[iter489];
+          iter489.write(output);
         }
       }
       output.writeListEnd();
@@ -14788,13 +14941,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3486 = input.readListBegin();
-          const _size485 = _rtmp3486.size || 0;
-          for (let _i487 = 0; _i487 < _size485; ++_i487) {
-            let elem488 = null;
-            elem488 = new ttypes.VectorEntry();
-            elem488.read(input);
-            this.since.push(elem488);
+          const _rtmp3491 = input.readListBegin();
+          const _size490 = _rtmp3491.size || 0;
+          for (let _i492 = 0; _i492 < _size490; ++_i492) {
+            let elem493 = null;
+            elem493 = new ttypes.VectorEntry();
+            elem493.read(input);
+            this.since.push(elem493);
           }
           input.readListEnd();
         } else {
@@ -14852,10 +15005,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter489 in this.since) {
-        if (this.since.hasOwnProperty(iter489)) {
-          iter489 = this.since[iter489];
-          iter489.write(output);
+      for (let iter494 in this.since) {
+        if (this.since.hasOwnProperty(iter494)) {
+          iter494 = this.since[iter494];
+          iter494.write(output);
         }
       }
       output.writeListEnd();
@@ -15026,13 +15179,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3491 = input.readListBegin();
-          const _size490 = _rtmp3491.size || 0;
-          for (let _i492 = 0; _i492 < _size490; ++_i492) {
-            let elem493 = null;
-            elem493 = new ttypes.VectorEntry();
-            elem493.read(input);
-            this.since.push(elem493);
+          const _rtmp3496 = input.readListBegin();
+          const _size495 = _rtmp3496.size || 0;
+          for (let _i497 = 0; _i497 < _size495; ++_i497) {
+            let elem498 = null;
+            elem498 = new ttypes.VectorEntry();
+            elem498.read(input);
+            this.since.push(elem498);
           }
           input.readListEnd();
         } else {
@@ -15042,13 +15195,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3495 = input.readListBegin();
-          const _size494 = _rtmp3495.size || 0;
-          for (let _i496 = 0; _i496 < _size494; ++_i496) {
-            let elem497 = null;
-            elem497 = new ttypes.VectorEntry();
-            elem497.read(input);
-            this.seen.push(elem497);
+          const _rtmp3500 = input.readListBegin();
+          const _size499 = _rtmp3500.size || 0;
+          for (let _i501 = 0; _i501 < _size499; ++_i501) {
+            let elem502 = null;
+            elem502 = new ttypes.VectorEntry();
+            elem502.read(input);
+            this.seen.push(elem502);
           }
           input.readListEnd();
         } else {
@@ -15086,10 +15239,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter498 in this.since) {
-        if (this.since.hasOwnProperty(iter498)) {
-          iter498 = this.since[iter498];
-          iter498.write(output);
+      for (let iter503 in this.since) {
+        if (this.since.hasOwnProperty(iter503)) {
+          iter503 = this.since[iter503];
+          iter503.write(output);
         }
       }
       output.writeListEnd();
@@ -15098,10 +15251,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter499 in this.seen) {
-        if (this.seen.hasOwnProperty(iter499)) {
-          iter499 = this.seen[iter499];
-          iter499.write(output);
+      for (let iter504 in this.seen) {
+        if (this.seen.hasOwnProperty(iter504)) {
+          iter504 = this.seen[iter504];
+          iter504.write(output);
         }
       }
       output.writeListEnd();
@@ -15332,13 +15485,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3501 = input.readListBegin();
-          const _size500 = _rtmp3501.size || 0;
-          for (let _i502 = 0; _i502 < _size500; ++_i502) {
-            let elem503 = null;
-            elem503 = new ttypes.VectorEntry();
-            elem503.read(input);
-            this.since.push(elem503);
+          const _rtmp3506 = input.readListBegin();
+          const _size505 = _rtmp3506.size || 0;
+          for (let _i507 = 0; _i507 < _size505; ++_i507) {
+            let elem508 = null;
+            elem508 = new ttypes.VectorEntry();
+            elem508.read(input);
+            this.since.push(elem508);
           }
           input.readListEnd();
         } else {
@@ -15376,10 +15529,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter504 in this.since) {
-        if (this.since.hasOwnProperty(iter504)) {
-          iter504 = this.since[iter504];
-          iter504.write(output);
+      for (let iter509 in this.since) {
+        if (this.since.hasOwnProperty(iter509)) {
+          iter509 = this.since[iter509];
+          iter509.write(output);
         }
       }
       output.writeListEnd();
@@ -15427,12 +15580,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3506 = input.readListBegin();
-          const _size505 = _rtmp3506.size || 0;
-          for (let _i507 = 0; _i507 < _size505; ++_i507) {
-            let elem508 = null;
-            elem508 = input.readBinary();
-            this.certificates.push(elem508);
+          const _rtmp3511 = input.readListBegin();
+          const _size510 = _rtmp3511.size || 0;
+          for (let _i512 = 0; _i512 < _size510; ++_i512) {
+            let elem513 = null;
+            elem513 = input.readBinary();
+            this.certificates.push(elem513);
           }
           input.readListEnd();
         } else {
@@ -15460,10 +15613,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter509 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter509)) {
-          iter509 = this.certificates[iter509];
-          output.writeBinary(iter509);
+      for (let iter514 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter514)) {
+          iter514 = this.certificates[iter514];
+          output.writeBinary(iter514);
         }
       }
       output.writeListEnd();
@@ -15767,13 +15920,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3511 = input.readListBegin();
-          const _size510 = _rtmp3511.size || 0;
-          for (let _i512 = 0; _i512 < _size510; ++_i512) {
-            let elem513 = null;
-            elem513 = new ttypes.VectorEntry();
-            elem513.read(input);
-            this.seen.push(elem513);
+          const _rtmp3516 = input.readListBegin();
+          const _size515 = _rtmp3516.size || 0;
+          for (let _i517 = 0; _i517 < _size515; ++_i517) {
+            let elem518 = null;
+            elem518 = new ttypes.VectorEntry();
+            elem518.read(input);
+            this.seen.push(elem518);
           }
           input.readListEnd();
         } else {
@@ -15806,13 +15959,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3515 = input.readListBegin();
-          const _size514 = _rtmp3515.size || 0;
-          for (let _i516 = 0; _i516 < _size514; ++_i516) {
-            let elem517 = null;
-            elem517 = new ttypes.VectorEntry();
-            elem517.read(input);
-            this.replaced.push(elem517);
+          const _rtmp3520 = input.readListBegin();
+          const _size519 = _rtmp3520.size || 0;
+          for (let _i521 = 0; _i521 < _size519; ++_i521) {
+            let elem522 = null;
+            elem522 = new ttypes.VectorEntry();
+            elem522.read(input);
+            this.replaced.push(elem522);
           }
           input.readListEnd();
         } else {
@@ -15837,13 +15990,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3519 = input.readListBegin();
-          const _size518 = _rtmp3519.size || 0;
-          for (let _i520 = 0; _i520 < _size518; ++_i520) {
-            let elem521 = null;
-            elem521 = new ttypes.Correction();
-            elem521.read(input);
-            this.corrections.push(elem521);
+          const _rtmp3524 = input.readListBegin();
+          const _size523 = _rtmp3524.size || 0;
+          for (let _i525 = 0; _i525 < _size523; ++_i525) {
+            let elem526 = null;
+            elem526 = new ttypes.Correction();
+            elem526.read(input);
+            this.corrections.push(elem526);
           }
           input.readListEnd();
         } else {
@@ -15853,13 +16006,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3523 = input.readListBegin();
-          const _size522 = _rtmp3523.size || 0;
-          for (let _i524 = 0; _i524 < _size522; ++_i524) {
-            let elem525 = null;
-            elem525 = new ttypes.OriginStarts();
-            elem525.read(input);
-            this.starts.push(elem525);
+          const _rtmp3528 = input.readListBegin();
+          const _size527 = _rtmp3528.size || 0;
+          for (let _i529 = 0; _i529 < _size527; ++_i529) {
+            let elem530 = null;
+            elem530 = new ttypes.OriginStarts();
+            elem530.read(input);
+            this.starts.push(elem530);
           }
           input.readListEnd();
         } else {
@@ -15869,13 +16022,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3527 = input.readListBegin();
-          const _size526 = _rtmp3527.size || 0;
-          for (let _i528 = 0; _i528 < _size526; ++_i528) {
-            let elem529 = null;
-            elem529 = new ttypes.Fork();
-            elem529.read(input);
-            this.forks.push(elem529);
+          const _rtmp3532 = input.readListBegin();
+          const _size531 = _rtmp3532.size || 0;
+          for (let _i533 = 0; _i533 < _size531; ++_i533) {
+            let elem534 = null;
+            elem534 = new ttypes.Fork();
+            elem534.read(input);
+            this.forks.push(elem534);
           }
           input.readListEnd();
         } else {
@@ -15885,13 +16038,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3531 = input.readListBegin();
-          const _size530 = _rtmp3531.size || 0;
-          for (let _i532 = 0; _i532 < _size530; ++_i532) {
-            let elem533 = null;
-            elem533 = new ttypes.Gap();
-            elem533.read(input);
-            this.gaps.push(elem533);
+          const _rtmp3536 = input.readListBegin();
+          const _size535 = _rtmp3536.size || 0;
+          for (let _i537 = 0; _i537 < _size535; ++_i537) {
+            let elem538 = null;
+            elem538 = new ttypes.Gap();
+            elem538.read(input);
+            this.gaps.push(elem538);
           }
           input.readListEnd();
         } else {
@@ -15928,10 +16081,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter534 in this.seen) {
-        if (this.seen.hasOwnProperty(iter534)) {
-          iter534 = this.seen[iter534];
-          iter534.write(output);
+      for (let iter539 in this.seen) {
+        if (this.seen.hasOwnProperty(iter539)) {
+          iter539 = this.seen[iter539];
+          iter539.write(output);
         }
       }
       output.writeListEnd();
@@ -15955,10 +16108,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter535 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter535)) {
-          iter535 = this.replaced[iter535];
-          iter535.write(output);
+      for (let iter540 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter540)) {
+          iter540 = this.replaced[iter540];
+          iter540.write(output);
         }
       }
       output.writeListEnd();
@@ -15977,10 +16130,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter536 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter536)) {
-          iter536 = this.corrections[iter536];
-          iter536.write(output);
+      for (let iter541 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter541)) {
+          iter541 = this.corrections[iter541];
+          iter541.write(output);
         }
       }
       output.writeListEnd();
@@ -15989,10 +16142,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter537 in this.starts) {
-        if (this.starts.hasOwnProperty(iter537)) {
-          iter537 = this.starts[iter537];
-          iter537.write(output);
+      for (let iter542 in this.starts) {
+        if (this.starts.hasOwnProperty(iter542)) {
+          iter542 = this.starts[iter542];
+          iter542.write(output);
         }
       }
       output.writeListEnd();
@@ -16001,10 +16154,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter538 in this.forks) {
-        if (this.forks.hasOwnProperty(iter538)) {
-          iter538 = this.forks[iter538];
-          iter538.write(output);
+      for (let iter543 in this.forks) {
+        if (this.forks.hasOwnProperty(iter543)) {
+          iter543 = this.forks[iter543];
+          iter543.write(output);
         }
       }
       output.writeListEnd();
@@ -16013,10 +16166,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter539 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter539)) {
-          iter539 = this.gaps[iter539];
-          iter539.write(output);
+      for (let iter544 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter544)) {
+          iter544 = this.gaps[iter544];
+          iter544.write(output);
         }
       }
       output.writeListEnd();
@@ -16101,12 +16254,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3541 = input.readListBegin();
-          const _size540 = _rtmp3541.size || 0;
-          for (let _i542 = 0; _i542 < _size540; ++_i542) {
-            let elem543 = null;
-            elem543 = input.readString();
-            this.ends.push(elem543);
+          const _rtmp3546 = input.readListBegin();
+          const _size545 = _rtmp3546.size || 0;
+          for (let _i547 = 0; _i547 < _size545; ++_i547) {
+            let elem548 = null;
+            elem548 = input.readString();
+            this.ends.push(elem548);
           }
           input.readListEnd();
         } else {
@@ -16158,10 +16311,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter544 in this.ends) {
-        if (this.ends.hasOwnProperty(iter544)) {
-          iter544 = this.ends[iter544];
-          output.writeString(iter544);
+      for (let iter549 in this.ends) {
+        if (this.ends.hasOwnProperty(iter549)) {
+          iter549 = this.ends[iter549];
+          output.writeString(iter549);
         }
       }
       output.writeListEnd();
@@ -16225,13 +16378,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3546 = input.readListBegin();
-          const _size545 = _rtmp3546.size || 0;
-          for (let _i547 = 0; _i547 < _size545; ++_i547) {
-            let elem548 = null;
-            elem548 = new ttypes.VectorEntry();
-            elem548.read(input);
-            this.writes.push(elem548);
+          const _rtmp3551 = input.readListBegin();
+          const _size550 = _rtmp3551.size || 0;
+          for (let _i552 = 0; _i552 < _size550; ++_i552) {
+            let elem553 = null;
+            elem553 = new ttypes.VectorEntry();
+            elem553.read(input);
+            this.writes.push(elem553);
           }
           input.readListEnd();
         } else {
@@ -16257,10 +16410,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter549 in this.writes) {
-        if (this.writes.hasOwnProperty(iter549)) {
-          iter549 = this.writes[iter549];
-          iter549.write(output);
+      for (let iter554 in this.writes) {
+        if (this.writes.hasOwnProperty(iter554)) {
+          iter554 = this.writes[iter554];
+          iter554.write(output);
         }
       }
       output.writeListEnd();
@@ -16411,13 +16564,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3551 = input.readListBegin();
-          const _size550 = _rtmp3551.size || 0;
-          for (let _i552 = 0; _i552 < _size550; ++_i552) {
-            let elem553 = null;
-            elem553 = new ttypes.RangeDigest();
-            elem553.read(input);
-            this.ranges.push(elem553);
+          const _rtmp3556 = input.readListBegin();
+          const _size555 = _rtmp3556.size || 0;
+          for (let _i557 = 0; _i557 < _size555; ++_i557) {
+            let elem558 = null;
+            elem558 = new ttypes.RangeDigest();
+            elem558.read(input);
+            this.ranges.push(elem558);
           }
           input.readListEnd();
         } else {
@@ -16427,13 +16580,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3555 = input.readListBegin();
-          const _size554 = _rtmp3555.size || 0;
-          for (let _i556 = 0; _i556 < _size554; ++_i556) {
-            let elem557 = null;
-            elem557 = new ttypes.VectorEntry();
-            elem557.read(input);
-            this.seen.push(elem557);
+          const _rtmp3560 = input.readListBegin();
+          const _size559 = _rtmp3560.size || 0;
+          for (let _i561 = 0; _i561 < _size559; ++_i561) {
+            let elem562 = null;
+            elem562 = new ttypes.VectorEntry();
+            elem562.read(input);
+            this.seen.push(elem562);
           }
           input.readListEnd();
         } else {
@@ -16461,10 +16614,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter558 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter558)) {
-          iter558 = this.ranges[iter558];
-          iter558.write(output);
+      for (let iter563 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter563)) {
+          iter563 = this.ranges[iter563];
+          iter563.write(output);
         }
       }
       output.writeListEnd();
@@ -16473,10 +16626,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter559 in this.seen) {
-        if (this.seen.hasOwnProperty(iter559)) {
-          iter559 = this.seen[iter559];
-          iter559.write(output);
+      for (let iter564 in this.seen) {
+        if (this.seen.hasOwnProperty(iter564)) {
+          iter564 = this.seen[iter564];
+          iter564.write(output);
         }
       }
       output.writeListEnd();
@@ -17213,13 +17366,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3561 = input.readListBegin();
-          const _size560 = _rtmp3561.size || 0;
-          for (let _i562 = 0; _i562 < _size560; ++_i562) {
-            let elem563 = null;
-            elem563 = new ttypes.NodeChange();
-            elem563.read(input);
-            this.changes.push(elem563);
+          const _rtmp3566 = input.readListBegin();
+          const _size565 = _rtmp3566.size || 0;
+          for (let _i567 = 0; _i567 < _size565; ++_i567) {
+            let elem568 = null;
+            elem568 = new ttypes.NodeChange();
+            elem568.read(input);
+            this.changes.push(elem568);
           }
           input.readListEnd();
         } else {
@@ -17281,10 +17434,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter564 in this.changes) {
-        if (this.changes.hasOwnProperty(iter564)) {
-          iter564 = this.changes[iter564];
-          iter564.write(output);
+      for (let iter569 in this.changes) {
+        if (this.changes.hasOwnProperty(iter569)) {
+          iter569 = this.changes[iter569];
+          iter569.write(output);
         }
       }
       output.writeListEnd();
@@ -17513,13 +17666,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3566 = input.readListBegin();
-          const _size565 = _rtmp3566.size || 0;
-          for (let _i567 = 0; _i567 < _size565; ++_i567) {
-            let elem568 = null;
-            elem568 = new ttypes.ChangedNode();
-            elem568.read(input);
-            this.nodes.push(elem568);
+          const _rtmp3571 = input.readListBegin();
+          const _size570 = _rtmp3571.size || 0;
+          for (let _i572 = 0; _i572 < _size570; ++_i572) {
+            let elem573 = null;
+            elem573 = new ttypes.ChangedNode();
+            elem573.read(input);
+            this.nodes.push(elem573);
           }
           input.readListEnd();
         } else {
@@ -17560,10 +17713,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter569 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter569)) {
-          iter569 = this.nodes[iter569];
-          iter569.write(output);
+      for (let iter574 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter574)) {
+          iter574 = this.nodes[iter574];
+          iter574.write(output);
         }
       }
       output.writeListEnd();
@@ -17616,13 +17769,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3571 = input.readListBegin();
-          const _size570 = _rtmp3571.size || 0;
-          for (let _i572 = 0; _i572 < _size570; ++_i572) {
-            let elem573 = null;
-            elem573 = new ttypes.ChangeRequest();
-            elem573.read(input);
-            this.requests.push(elem573);
+          const _rtmp3576 = input.readListBegin();
+          const _size575 = _rtmp3576.size || 0;
+          for (let _i577 = 0; _i577 < _size575; ++_i577) {
+            let elem578 = null;
+            elem578 = new ttypes.ChangeRequest();
+            elem578.read(input);
+            this.requests.push(elem578);
           }
           input.readListEnd();
         } else {
@@ -17650,10 +17803,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter574 in this.requests) {
-        if (this.requests.hasOwnProperty(iter574)) {
-          iter574 = this.requests[iter574];
-          iter574.write(output);
+      for (let iter579 in this.requests) {
+        if (this.requests.hasOwnProperty(iter579)) {
+          iter579 = this.requests[iter579];
+          iter579.write(output);
         }
       }
       output.writeListEnd();
@@ -17695,13 +17848,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3576 = input.readListBegin();
-          const _size575 = _rtmp3576.size || 0;
-          for (let _i577 = 0; _i577 < _size575; ++_i577) {
-            let elem578 = null;
-            elem578 = new ttypes.ChangeReply();
-            elem578.read(input);
-            this.replies.push(elem578);
+          const _rtmp3581 = input.readListBegin();
+          const _size580 = _rtmp3581.size || 0;
+          for (let _i582 = 0; _i582 < _size580; ++_i582) {
+            let elem583 = null;
+            elem583 = new ttypes.ChangeReply();
+            elem583.read(input);
+            this.replies.push(elem583);
           }
           input.readListEnd();
         } else {
@@ -17725,10 +17878,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter579 in this.replies) {
-        if (this.replies.hasOwnProperty(iter579)) {
-          iter579 = this.replies[iter579];
-          iter579.write(output);
+      for (let iter584 in this.replies) {
+        if (this.replies.hasOwnProperty(iter584)) {
+          iter584 = this.replies[iter584];
+          iter584.write(output);
         }
       }
       output.writeListEnd();
@@ -18397,12 +18550,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3581 = input.readListBegin();
-          const _size580 = _rtmp3581.size || 0;
-          for (let _i582 = 0; _i582 < _size580; ++_i582) {
-            let elem583 = null;
-            elem583 = input.readString();
-            this.children.push(elem583);
+          const _rtmp3586 = input.readListBegin();
+          const _size585 = _rtmp3586.size || 0;
+          for (let _i587 = 0; _i587 < _size585; ++_i587) {
+            let elem588 = null;
+            elem588 = input.readString();
+            this.children.push(elem588);
           }
           input.readListEnd();
         } else {
@@ -18426,13 +18579,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3585 = input.readListBegin();
-          const _size584 = _rtmp3585.size || 0;
-          for (let _i586 = 0; _i586 < _size584; ++_i586) {
-            let elem587 = null;
-            elem587 = new ttypes.ListedNode();
-            elem587.read(input);
-            this.nodes.push(elem587);
+          const _rtmp3590 = input.readListBegin();
+          const _size589 = _rtmp3590.size || 0;
+          for (let _i591 = 0; _i591 < _size589; ++_i591) {
+            let elem592 = null;
+            elem592 = new ttypes.ListedNode();
+            elem592.read(input);
+            this.nodes.push(elem592);
           }
           input.readListEnd();
         } else {
@@ -18483,10 +18636,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter588 in this.children) {
-        if (this.children.hasOwnProperty(iter588)) {
-          iter588 = this.children[iter588];
-          output.writeString(iter588);
+      for (let iter593 in this.children) {
+        if (this.children.hasOwnProperty(iter593)) {
+          iter593 = this.children[iter593];
+          output.writeString(iter593);
         }
       }
       output.writeListEnd();
@@ -18505,10 +18658,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter589 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter589)) {
-          iter589 = this.nodes[iter589];
-          iter589.write(output);
+      for (let iter594 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter594)) {
+          iter594 = this.nodes[iter594];
+          iter594.write(output);
         }
       }
       output.writeListEnd();
@@ -18803,13 +18956,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3591 = input.readListBegin();
-          const _size590 = _rtmp3591.size || 0;
-          for (let _i592 = 0; _i592 < _size590; ++_i592) {
-            let elem593 = null;
-            elem593 = new ttypes.NodeEvent();
-            elem593.read(input);
-            this.events.push(elem593);
+          const _rtmp3596 = input.readListBegin();
+          const _size595 = _rtmp3596.size || 0;
+          for (let _i597 = 0; _i597 < _size595; ++_i597) {
+            let elem598 = null;
+            elem598 = new ttypes.NodeEvent();
+            elem598.read(input);
+            this.events.push(elem598);
           }
           input.readListEnd();
         } else {
@@ -18851,10 +19004,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter594 in this.events) {
-        if (this.events.hasOwnProperty(iter594)) {
-          iter594 = this.events[iter594];
-          iter594.write(output);
+      for (let iter599 in this.events) {
+        if (this.events.hasOwnProperty(iter599)) {
+          iter599 = this.events[iter599];
+          iter599.write(output);
         }
       }
       output.writeListEnd();
@@ -19336,12 +19489,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3596 = input.readListBegin();
-          const _size595 = _rtmp3596.size || 0;
-          for (let _i597 = 0; _i597 < _size595; ++_i597) {
-            let elem598 = null;
-            elem598 = input.readString();
-            this.pendingRestart.push(elem598);
+          const _rtmp3601 = input.readListBegin();
+          const _size600 = _rtmp3601.size || 0;
+          for (let _i602 = 0; _i602 < _size600; ++_i602) {
+            let elem603 = null;
+            elem603 = input.readString();
+            this.pendingRestart.push(elem603);
           }
           input.readListEnd();
         } else {
@@ -19358,12 +19511,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3600 = input.readListBegin();
-          const _size599 = _rtmp3600.size || 0;
-          for (let _i601 = 0; _i601 < _size599; ++_i601) {
-            let elem602 = null;
-            elem602 = input.readI64();
-            this.voters.push(elem602);
+          const _rtmp3605 = input.readListBegin();
+          const _size604 = _rtmp3605.size || 0;
+          for (let _i606 = 0; _i606 < _size604; ++_i606) {
+            let elem607 = null;
+            elem607 = input.readI64();
+            this.voters.push(elem607);
           }
           input.readListEnd();
         } else {
@@ -19388,12 +19541,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.setAside = [];
-          const _rtmp3604 = input.readListBegin();
-          const _size603 = _rtmp3604.size || 0;
-          for (let _i605 = 0; _i605 < _size603; ++_i605) {
-            let elem606 = null;
-            elem606 = input.readString();
-            this.setAside.push(elem606);
+          const _rtmp3609 = input.readListBegin();
+          const _size608 = _rtmp3609.size || 0;
+          for (let _i610 = 0; _i610 < _size608; ++_i610) {
+            let elem611 = null;
+            elem611 = input.readString();
+            this.setAside.push(elem611);
           }
           input.readListEnd();
         } else {
@@ -19495,10 +19648,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter607 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter607)) {
-          iter607 = this.pendingRestart[iter607];
-          output.writeString(iter607);
+      for (let iter612 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter612)) {
+          iter612 = this.pendingRestart[iter612];
+          output.writeString(iter612);
         }
       }
       output.writeListEnd();
@@ -19512,10 +19665,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter608 in this.voters) {
-        if (this.voters.hasOwnProperty(iter608)) {
-          iter608 = this.voters[iter608];
-          output.writeI64(iter608);
+      for (let iter613 in this.voters) {
+        if (this.voters.hasOwnProperty(iter613)) {
+          iter613 = this.voters[iter613];
+          output.writeI64(iter613);
         }
       }
       output.writeListEnd();
@@ -19534,10 +19687,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.setAside !== null && this.setAside !== undefined) {
       output.writeFieldBegin('setAside', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRING, this.setAside.length);
-      for (let iter609 in this.setAside) {
-        if (this.setAside.hasOwnProperty(iter609)) {
-          iter609 = this.setAside[iter609];
-          output.writeString(iter609);
+      for (let iter614 in this.setAside) {
+        if (this.setAside.hasOwnProperty(iter614)) {
+          iter614 = this.setAside[iter614];
+          output.writeString(iter614);
         }
       }
       output.writeListEnd();
@@ -19713,13 +19866,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3611 = input.readListBegin();
-          const _size610 = _rtmp3611.size || 0;
-          for (let _i612 = 0; _i612 < _size610; ++_i612) {
-            let elem613 = null;
-            elem613 = new ttypes.GroupMember();
-            elem613.read(input);
-            this.members.push(elem613);
+          const _rtmp3616 = input.readListBegin();
+          const _size615 = _rtmp3616.size || 0;
+          for (let _i617 = 0; _i617 < _size615; ++_i617) {
+            let elem618 = null;
+            elem618 = new ttypes.GroupMember();
+            elem618.read(input);
+            this.members.push(elem618);
           }
           input.readListEnd();
         } else {
@@ -19776,10 +19929,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter614 in this.members) {
-        if (this.members.hasOwnProperty(iter614)) {
-          iter614 = this.members[iter614];
-          iter614.write(output);
+      for (let iter619 in this.members) {
+        if (this.members.hasOwnProperty(iter619)) {
+          iter619 = this.members[iter619];
+          iter619.write(output);
         }
       }
       output.writeListEnd();
@@ -19942,12 +20095,12 @@ const GroupLineage = module.exports.GroupLineage = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3616 = input.readListBegin();
-          const _size615 = _rtmp3616.size || 0;
-          for (let _i617 = 0; _i617 < _size615; ++_i617) {
-            let elem618 = null;
-            elem618 = input.readString();
-            this.ancestors.push(elem618);
+          const _rtmp3621 = input.readListBegin();
+          const _size620 = _rtmp3621.size || 0;
+          for (let _i622 = 0; _i622 < _size620; ++_i622) {
+            let elem623 = null;
+            elem623 = input.readString();
+            this.ancestors.push(elem623);
           }
           input.readListEnd();
         } else {
@@ -19978,10 +20131,10 @@ const GroupLineage = module.exports.GroupLineage = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter619 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter619)) {
-          iter619 = this.ancestors[iter619];
-          output.writeString(iter619);
+      for (let iter624 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter624)) {
+          iter624 = this.ancestors[iter624];
+          output.writeString(iter624);
         }
       }
       output.writeListEnd();
@@ -20140,13 +20293,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3621 = input.readListBegin();
-          const _size620 = _rtmp3621.size || 0;
-          for (let _i622 = 0; _i622 < _size620; ++_i622) {
-            let elem623 = null;
-            elem623 = new ttypes.GroupMember();
-            elem623.read(input);
-            this.members.push(elem623);
+          const _rtmp3626 = input.readListBegin();
+          const _size625 = _rtmp3626.size || 0;
+          for (let _i627 = 0; _i627 < _size625; ++_i627) {
+            let elem628 = null;
+            elem628 = new ttypes.GroupMember();
+            elem628.read(input);
+            this.members.push(elem628);
           }
           input.readListEnd();
         } else {
@@ -20163,13 +20316,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3625 = input.readListBegin();
-          const _size624 = _rtmp3625.size || 0;
-          for (let _i626 = 0; _i626 < _size624; ++_i626) {
-            let elem627 = null;
-            elem627 = new ttypes.MemberProgress();
-            elem627.read(input);
-            this.progress.push(elem627);
+          const _rtmp3630 = input.readListBegin();
+          const _size629 = _rtmp3630.size || 0;
+          for (let _i631 = 0; _i631 < _size629; ++_i631) {
+            let elem632 = null;
+            elem632 = new ttypes.MemberProgress();
+            elem632.read(input);
+            this.progress.push(elem632);
           }
           input.readListEnd();
         } else {
@@ -20215,12 +20368,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3629 = input.readListBegin();
-          const _size628 = _rtmp3629.size || 0;
-          for (let _i630 = 0; _i630 < _size628; ++_i630) {
-            let elem631 = null;
-            elem631 = input.readString();
-            this.copying.push(elem631);
+          const _rtmp3634 = input.readListBegin();
+          const _size633 = _rtmp3634.size || 0;
+          for (let _i635 = 0; _i635 < _size633; ++_i635) {
+            let elem636 = null;
+            elem636 = input.readString();
+            this.copying.push(elem636);
           }
           input.readListEnd();
         } else {
@@ -20289,12 +20442,12 @@ const GroupState = module.exports.GroupState = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.revoked = [];
-          const _rtmp3633 = input.readListBegin();
-          const _size632 = _rtmp3633.size || 0;
-          for (let _i634 = 0; _i634 < _size632; ++_i634) {
-            let elem635 = null;
-            elem635 = input.readI64();
-            this.revoked.push(elem635);
+          const _rtmp3638 = input.readListBegin();
+          const _size637 = _rtmp3638.size || 0;
+          for (let _i639 = 0; _i639 < _size637; ++_i639) {
+            let elem640 = null;
+            elem640 = input.readI64();
+            this.revoked.push(elem640);
           }
           input.readListEnd();
         } else {
@@ -20304,12 +20457,12 @@ const GroupState = module.exports.GroupState = class {
         case 23:
         if (ftype == Thrift.Type.LIST) {
           this.missingServices = [];
-          const _rtmp3637 = input.readListBegin();
-          const _size636 = _rtmp3637.size || 0;
-          for (let _i638 = 0; _i638 < _size636; ++_i638) {
-            let elem639 = null;
-            elem639 = input.readString();
-            this.missingServices.push(elem639);
+          const _rtmp3642 = input.readListBegin();
+          const _size641 = _rtmp3642.size || 0;
+          for (let _i643 = 0; _i643 < _size641; ++_i643) {
+            let elem644 = null;
+            elem644 = input.readString();
+            this.missingServices.push(elem644);
           }
           input.readListEnd();
         } else {
@@ -20350,10 +20503,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter640 in this.members) {
-        if (this.members.hasOwnProperty(iter640)) {
-          iter640 = this.members[iter640];
-          iter640.write(output);
+      for (let iter645 in this.members) {
+        if (this.members.hasOwnProperty(iter645)) {
+          iter645 = this.members[iter645];
+          iter645.write(output);
         }
       }
       output.writeListEnd();
@@ -20367,10 +20520,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter641 in this.progress) {
-        if (this.progress.hasOwnProperty(iter641)) {
-          iter641 = this.progress[iter641];
-          iter641.write(output);
+      for (let iter646 in this.progress) {
+        if (this.progress.hasOwnProperty(iter646)) {
+          iter646 = this.progress[iter646];
+          iter646.write(output);
         }
       }
       output.writeListEnd();
@@ -20404,10 +20557,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter642 in this.copying) {
-        if (this.copying.hasOwnProperty(iter642)) {
-          iter642 = this.copying[iter642];
-          output.writeString(iter642);
+      for (let iter647 in this.copying) {
+        if (this.copying.hasOwnProperty(iter647)) {
+          iter647 = this.copying[iter647];
+          output.writeString(iter647);
         }
       }
       output.writeListEnd();
@@ -20456,10 +20609,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.revoked !== null && this.revoked !== undefined) {
       output.writeFieldBegin('revoked', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.I64, this.revoked.length);
-      for (let iter643 in this.revoked) {
-        if (this.revoked.hasOwnProperty(iter643)) {
-          iter643 = this.revoked[iter643];
-          output.writeI64(iter643);
+      for (let iter648 in this.revoked) {
+        if (this.revoked.hasOwnProperty(iter648)) {
+          iter648 = this.revoked[iter648];
+          output.writeI64(iter648);
         }
       }
       output.writeListEnd();
@@ -20468,10 +20621,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.missingServices !== null && this.missingServices !== undefined) {
       output.writeFieldBegin('missingServices', Thrift.Type.LIST, 23);
       output.writeListBegin(Thrift.Type.STRING, this.missingServices.length);
-      for (let iter644 in this.missingServices) {
-        if (this.missingServices.hasOwnProperty(iter644)) {
-          iter644 = this.missingServices[iter644];
-          output.writeString(iter644);
+      for (let iter649 in this.missingServices) {
+        if (this.missingServices.hasOwnProperty(iter649)) {
+          iter649 = this.missingServices[iter649];
+          output.writeString(iter649);
         }
       }
       output.writeListEnd();
@@ -20551,13 +20704,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3646 = input.readListBegin();
-          const _size645 = _rtmp3646.size || 0;
-          for (let _i647 = 0; _i647 < _size645; ++_i647) {
-            let elem648 = null;
-            elem648 = new ttypes.GroupMember();
-            elem648.read(input);
-            this.members.push(elem648);
+          const _rtmp3651 = input.readListBegin();
+          const _size650 = _rtmp3651.size || 0;
+          for (let _i652 = 0; _i652 < _size650; ++_i652) {
+            let elem653 = null;
+            elem653 = new ttypes.GroupMember();
+            elem653.read(input);
+            this.members.push(elem653);
           }
           input.readListEnd();
         } else {
@@ -20600,10 +20753,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter649 in this.members) {
-        if (this.members.hasOwnProperty(iter649)) {
-          iter649 = this.members[iter649];
-          iter649.write(output);
+      for (let iter654 in this.members) {
+        if (this.members.hasOwnProperty(iter654)) {
+          iter654 = this.members[iter654];
+          iter654.write(output);
         }
       }
       output.writeListEnd();
@@ -20645,13 +20798,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3651 = input.readListBegin();
-          const _size650 = _rtmp3651.size || 0;
-          for (let _i652 = 0; _i652 < _size650; ++_i652) {
-            let elem653 = null;
-            elem653 = new ttypes.GroupMember();
-            elem653.read(input);
-            this.members.push(elem653);
+          const _rtmp3656 = input.readListBegin();
+          const _size655 = _rtmp3656.size || 0;
+          for (let _i657 = 0; _i657 < _size655; ++_i657) {
+            let elem658 = null;
+            elem658 = new ttypes.GroupMember();
+            elem658.read(input);
+            this.members.push(elem658);
           }
           input.readListEnd();
         } else {
@@ -20675,10 +20828,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter654 in this.members) {
-        if (this.members.hasOwnProperty(iter654)) {
-          iter654 = this.members[iter654];
-          iter654.write(output);
+      for (let iter659 in this.members) {
+        if (this.members.hasOwnProperty(iter659)) {
+          iter659 = this.members[iter659];
+          iter659.write(output);
         }
       }
       output.writeListEnd();
@@ -21086,13 +21239,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3656 = input.readListBegin();
-          const _size655 = _rtmp3656.size || 0;
-          for (let _i657 = 0; _i657 < _size655; ++_i657) {
-            let elem658 = null;
-            elem658 = new ttypes.MemberAddress();
-            elem658.read(input);
-            this.addresses.push(elem658);
+          const _rtmp3661 = input.readListBegin();
+          const _size660 = _rtmp3661.size || 0;
+          for (let _i662 = 0; _i662 < _size660; ++_i662) {
+            let elem663 = null;
+            elem663 = new ttypes.MemberAddress();
+            elem663.read(input);
+            this.addresses.push(elem663);
           }
           input.readListEnd();
         } else {
@@ -21102,12 +21255,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3660 = input.readListBegin();
-          const _size659 = _rtmp3660.size || 0;
-          for (let _i661 = 0; _i661 < _size659; ++_i661) {
-            let elem662 = null;
-            elem662 = input.readI64();
-            this.unreachable.push(elem662);
+          const _rtmp3665 = input.readListBegin();
+          const _size664 = _rtmp3665.size || 0;
+          for (let _i666 = 0; _i666 < _size664; ++_i666) {
+            let elem667 = null;
+            elem667 = input.readI64();
+            this.unreachable.push(elem667);
           }
           input.readListEnd();
         } else {
@@ -21138,12 +21291,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.services = [];
-          const _rtmp3664 = input.readListBegin();
-          const _size663 = _rtmp3664.size || 0;
-          for (let _i665 = 0; _i665 < _size663; ++_i665) {
-            let elem666 = null;
-            elem666 = input.readString();
-            this.services.push(elem666);
+          const _rtmp3669 = input.readListBegin();
+          const _size668 = _rtmp3669.size || 0;
+          for (let _i670 = 0; _i670 < _size668; ++_i670) {
+            let elem671 = null;
+            elem671 = input.readString();
+            this.services.push(elem671);
           }
           input.readListEnd();
         } else {
@@ -21169,10 +21322,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter667 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter667)) {
-          iter667 = this.addresses[iter667];
-          iter667.write(output);
+      for (let iter672 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter672)) {
+          iter672 = this.addresses[iter672];
+          iter672.write(output);
         }
       }
       output.writeListEnd();
@@ -21181,10 +21334,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter668 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter668)) {
-          iter668 = this.unreachable[iter668];
-          output.writeI64(iter668);
+      for (let iter673 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter673)) {
+          iter673 = this.unreachable[iter673];
+          output.writeI64(iter673);
         }
       }
       output.writeListEnd();
@@ -21208,10 +21361,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.services !== null && this.services !== undefined) {
       output.writeFieldBegin('services', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.services.length);
-      for (let iter669 in this.services) {
-        if (this.services.hasOwnProperty(iter669)) {
-          iter669 = this.services[iter669];
-          output.writeString(iter669);
+      for (let iter674 in this.services) {
+        if (this.services.hasOwnProperty(iter674)) {
+          iter674 = this.services[iter674];
+          output.writeString(iter674);
         }
       }
       output.writeListEnd();
@@ -21321,12 +21474,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3671 = input.readListBegin();
-          const _size670 = _rtmp3671.size || 0;
-          for (let _i672 = 0; _i672 < _size670; ++_i672) {
-            let elem673 = null;
-            elem673 = input.readString();
-            this.ancestors.push(elem673);
+          const _rtmp3676 = input.readListBegin();
+          const _size675 = _rtmp3676.size || 0;
+          for (let _i677 = 0; _i677 < _size675; ++_i677) {
+            let elem678 = null;
+            elem678 = input.readString();
+            this.ancestors.push(elem678);
           }
           input.readListEnd();
         } else {
@@ -21377,10 +21530,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter674 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter674)) {
-          iter674 = this.ancestors[iter674];
-          output.writeString(iter674);
+      for (let iter679 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter679)) {
+          iter679 = this.ancestors[iter679];
+          output.writeString(iter679);
         }
       }
       output.writeListEnd();
@@ -21545,13 +21698,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3676 = input.readListBegin();
-          const _size675 = _rtmp3676.size || 0;
-          for (let _i677 = 0; _i677 < _size675; ++_i677) {
-            let elem678 = null;
-            elem678 = new ttypes.GroupMember();
-            elem678.read(input);
-            this.members.push(elem678);
+          const _rtmp3681 = input.readListBegin();
+          const _size680 = _rtmp3681.size || 0;
+          for (let _i682 = 0; _i682 < _size680; ++_i682) {
+            let elem683 = null;
+            elem683 = new ttypes.GroupMember();
+            elem683.read(input);
+            this.members.push(elem683);
           }
           input.readListEnd();
         } else {
@@ -21594,10 +21747,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter679 in this.members) {
-        if (this.members.hasOwnProperty(iter679)) {
-          iter679 = this.members[iter679];
-          iter679.write(output);
+      for (let iter684 in this.members) {
+        if (this.members.hasOwnProperty(iter684)) {
+          iter684 = this.members[iter684];
+          iter684.write(output);
         }
       }
       output.writeListEnd();
@@ -22444,13 +22597,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3681 = input.readListBegin();
-          const _size680 = _rtmp3681.size || 0;
-          for (let _i682 = 0; _i682 < _size680; ++_i682) {
-            let elem683 = null;
-            elem683 = new ttypes.SqlColumn();
-            elem683.read(input);
-            this.columns.push(elem683);
+          const _rtmp3686 = input.readListBegin();
+          const _size685 = _rtmp3686.size || 0;
+          for (let _i687 = 0; _i687 < _size685; ++_i687) {
+            let elem688 = null;
+            elem688 = new ttypes.SqlColumn();
+            elem688.read(input);
+            this.columns.push(elem688);
           }
           input.readListEnd();
         } else {
@@ -22460,21 +22613,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3685 = input.readListBegin();
-          const _size684 = _rtmp3685.size || 0;
-          for (let _i686 = 0; _i686 < _size684; ++_i686) {
-            let elem687 = null;
-            elem687 = [];
-            const _rtmp3689 = input.readListBegin();
-            const _size688 = _rtmp3689.size || 0;
-            for (let _i690 = 0; _i690 < _size688; ++_i690) {
-              let elem691 = null;
-              elem691 = new ttypes.SqlValue();
-              elem691.read(input);
-              elem687.push(elem691);
+          const _rtmp3690 = input.readListBegin();
+          const _size689 = _rtmp3690.size || 0;
+          for (let _i691 = 0; _i691 < _size689; ++_i691) {
+            let elem692 = null;
+            elem692 = [];
+            const _rtmp3694 = input.readListBegin();
+            const _size693 = _rtmp3694.size || 0;
+            for (let _i695 = 0; _i695 < _size693; ++_i695) {
+              let elem696 = null;
+              elem696 = new ttypes.SqlValue();
+              elem696.read(input);
+              elem692.push(elem696);
             }
             input.readListEnd();
-            this.rows.push(elem687);
+            this.rows.push(elem692);
           }
           input.readListEnd();
         } else {
@@ -22525,10 +22678,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter692 in this.columns) {
-        if (this.columns.hasOwnProperty(iter692)) {
-          iter692 = this.columns[iter692];
-          iter692.write(output);
+      for (let iter697 in this.columns) {
+        if (this.columns.hasOwnProperty(iter697)) {
+          iter697 = this.columns[iter697];
+          iter697.write(output);
         }
       }
       output.writeListEnd();
@@ -22537,14 +22690,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter693 in this.rows) {
-        if (this.rows.hasOwnProperty(iter693)) {
-          iter693 = this.rows[iter693];
-          output.writeListBegin(Thrift.Type.STRUCT, iter693.length);
-          for (let iter694 in iter693) {
-            if (iter693.hasOwnProperty(iter694)) {
-              iter694 = iter693[iter694];
-              iter694.write(output);
+      for (let iter698 in this.rows) {
+        if (this.rows.hasOwnProperty(iter698)) {
+          iter698 = this.rows[iter698];
+          output.writeListBegin(Thrift.Type.STRUCT, iter698.length);
+          for (let iter699 in iter698) {
+            if (iter698.hasOwnProperty(iter699)) {
+              iter699 = iter698[iter699];
+              iter699.write(output);
             }
           }
           output.writeListEnd();
@@ -22707,13 +22860,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3696 = input.readListBegin();
-          const _size695 = _rtmp3696.size || 0;
-          for (let _i697 = 0; _i697 < _size695; ++_i697) {
-            let elem698 = null;
-            elem698 = new ttypes.SqlParameter();
-            elem698.read(input);
-            this.parameters.push(elem698);
+          const _rtmp3701 = input.readListBegin();
+          const _size700 = _rtmp3701.size || 0;
+          for (let _i702 = 0; _i702 < _size700; ++_i702) {
+            let elem703 = null;
+            elem703 = new ttypes.SqlParameter();
+            elem703.read(input);
+            this.parameters.push(elem703);
           }
           input.readListEnd();
         } else {
@@ -22848,10 +23001,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter699 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter699)) {
-          iter699 = this.parameters[iter699];
-          iter699.write(output);
+      for (let iter704 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter704)) {
+          iter704 = this.parameters[iter704];
+          iter704.write(output);
         }
       }
       output.writeListEnd();
@@ -23422,13 +23575,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3701 = input.readListBegin();
-          const _size700 = _rtmp3701.size || 0;
-          for (let _i702 = 0; _i702 < _size700; ++_i702) {
-            let elem703 = null;
-            elem703 = new ttypes.SqlDatabaseState();
-            elem703.read(input);
-            this.databases.push(elem703);
+          const _rtmp3706 = input.readListBegin();
+          const _size705 = _rtmp3706.size || 0;
+          for (let _i707 = 0; _i707 < _size705; ++_i707) {
+            let elem708 = null;
+            elem708 = new ttypes.SqlDatabaseState();
+            elem708.read(input);
+            this.databases.push(elem708);
           }
           input.readListEnd();
         } else {
@@ -23452,10 +23605,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter704 in this.databases) {
-        if (this.databases.hasOwnProperty(iter704)) {
-          iter704 = this.databases[iter704];
-          iter704.write(output);
+      for (let iter709 in this.databases) {
+        if (this.databases.hasOwnProperty(iter709)) {
+          iter709 = this.databases[iter709];
+          iter709.write(output);
         }
       }
       output.writeListEnd();

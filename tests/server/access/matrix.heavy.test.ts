@@ -62,6 +62,10 @@ const ROWS = {
     keys: WRITERS,
     with: (key) => ({ parts: ['till/0', key].map((one) => ({ key: one, operation: put('x') })) }),
   },
+  checkedBatch: {
+    keys: WRITERS,
+    with: (key) => ({ parts: [{ key: 'till/0', operation: put('x') }], checks: [{ key, expected: null }] }),
+  },
   get: { keys: READERS, with: keyed },
   getMany: { keys: READERS, with: (key) => ({ keys: ['till/0', key] }) },
   scan: { keys: READERS, with: range },

@@ -43,6 +43,7 @@ const SERVICES: Readonly<Record<MethodName, ServiceName>> = {
   write: 'client',
   batch: 'client',
   get: 'client',
+  checkedBatch: 'client',
   getMany: 'client',
   scan: 'client',
   holds: 'client',

@@ -90,6 +90,15 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     5: vector(entry('nobody', 1)),
     6: i64(1),
   },
+  checkedBatch: {
+    1: struct({
+      1: text('c'),
+      2: i64(1),
+      3: list(WireType.struct, [struct({ 1: text('k'), 2: struct({ 3: struct({ 1: i64(1) }) }) })]),
+      5: vector(entry('nobody', 1)),
+    }),
+    2: list(WireType.struct, [struct({ 1: text('k'), 2: text('v') })]),
+  },
   get: { 1: text('k'), 2: vector(entry('nobody', 1)), 3: i64(1) },
   getMany: { 1: list(WireType.string, [text('k')]), 2: vector(entry('nobody', 1)), 3: i64(1) },
   scan: {

@@ -39,6 +39,8 @@ export class ContentHttp {
   readonly #user: string;
   readonly #fetch: ContentFetch;
   readonly #closing = new AbortController();
+  /** The servers of releases up to 0.5.0, which take a range only as a header. */
+  readonly #needsHeader = new Set<string>();
   #renewed: { readonly credential: Credential; readonly at: number } | null = null;
   /** The last request for content that a server did not have. */
   #lastPoll: Promise<unknown> = Promise.resolve();
@@ -74,7 +76,7 @@ export class ContentHttp {
     // A refusal passes through the pace as a result, because it shows that the link works.
     const [reply, length] = await this.#down.run(async (bytesMax) => {
       const result = await this.#get(server, held, offset, bytesMax, limits);
-      return [[result, bytesMax] as const, result.status === 206 ? bytesMax : 0];
+      return [[result, bytesMax] as const, hasContent(result) ? bytesMax : 0];
     }, end - offset);
     return bodyOf(server, reply, length);
   }
@@ -95,12 +97,29 @@ export class ContentHttp {
     this.#closing.abort();
   }
 
-  #get(server: string, held: Held, offset: number, length: number, limits: Limits): Promise<Reply> {
-    const headers = { range: `bytes=${offset}-${offset + length - 1}` };
-    return this.#send(server, held, { method: 'GET', headers }, limits);
+  /** The range is in the address, because a proxy may drop the header `Range`, and each piece would be the whole content. */
+  async #get(server: string, held: Held, offset: number, length: number, limits: Limits): Promise<Reply> {
+    const bytes = `${offset}-${offset + length - 1}`;
+    if (!this.#needsHeader.has(server)) {
+      const reply = await this.#send(server, held, { method: 'GET', headers: {} }, limits, { bytes });
+      if (reply.status !== 400) return reply;
+      this.#needsHeader.add(server);
+    }
+
+    const reply = await this.#send(server, held, { method: 'GET', headers: { range: `bytes=${bytes}` } }, limits);
+    if (reply.status !== 200 || reply.body.length !== held.size) return reply;
+    // This is slow, so the next piece finds out whether the server has been upgraded.
+    this.#needsHeader.delete(server);
+    return { ...reply, body: reply.body.slice(offset, offset + length) };
   }
 
-  async #send(server: string, { key, hash, size }: Held, piece: Piece, limits: Limits): Promise<Reply> {
+  async #send(
+    server: string,
+    { key, hash, size }: Held,
+    piece: Piece,
+    limits: Limits,
+    query: { readonly bytes?: string } = {},
+  ): Promise<Reply> {
     const controller = new AbortController();
     const { signal } = controller;
     const abort = (): void => controller.abort();
@@ -111,7 +130,7 @@ export class ContentHttp {
     const signals = [limits.signal, this.#closing.signal];
     const stops = signals.map((other) => onAbort(other, abort));
     // In the path, URL parsers would resolve a key such as "..".
-    const url = `${server}/attachments?${new URLSearchParams({ key, hash, size: `${size}` })}`;
+    const url = `${server}/attachments?${new URLSearchParams({ key, hash, size: `${size}`, ...query })}`;
     const request = async ({ token }: Credential): Promise<Reply> => {
       const authorization = token === undefined ? {} : { authorization: `Bearer ${token}` };
       const headers = { ...piece.headers, ...authorization, 'barista-user': encodeURIComponent(this.#user) };
@@ -152,8 +171,12 @@ function reasonOf(signal: AbortSignal): unknown {
   return signal.reason ?? new Error('the request was aborted');
 }
 
+function hasContent({ status }: Reply): boolean {
+  return status === 200 || status === 206;
+}
+
 function bodyOf(server: string, reply: Reply, length: number): Uint8Array {
-  if (reply.status === 206 && reply.body.length === length) return reply.body;
+  if (hasContent(reply) && reply.body.length === length) return reply.body;
   const error = errorOf(server, reply);
   // Unlike a missing permission, an expired token is a reason to try again.
   throw reply.status === 401 ? error.told(error.message, 'ERR_CONN') : error;

@@ -148,7 +148,10 @@ export interface HttpServer {
 export interface DeviceServer {
   /** The number of connected devices. */
   readonly connected: number;
-  /** Ends the connections of a user's devices, which then authenticate again. Call it when permissions change. */
+  /**
+   * Ends the connections of a user's devices, which then authenticate again, and the user's authorizations that are in
+   * progress. Call it when permissions change.
+   */
   disconnect(user: string): void;
   /**
    * Ends all connections, and leaves the HTTP server to the program. Closing the replica does so too. Closing the HTTP

@@ -12,7 +12,7 @@ import type { Route } from '../../client/session/route.js';
 import type { AttachmentName, ReadAttachmentReply } from '../../kv/core/messages/attachment.js';
 import type { AttachmentService } from '../attachments/service.js';
 import {
-  checkMethod,
+  answersOptions,
   checkWriteHeaders,
   HttpError,
   readBody,
@@ -23,12 +23,14 @@ import {
 } from './http.js';
 import { checkParameters, integerOf, keyOf } from './keys.js';
 import { TRANSFERS_MAX, USER_TRANSFERS_MAX } from './limits.js';
+import { type ConditionalWrite, isConditional, isNotModified, tagOf } from './preconditions.js';
 import type { Validator } from './validation.js';
 
 interface Parts {
   readonly attachments: AttachmentService;
   readonly route: Route;
   readonly validate: Validator | undefined;
+  readonly writeIf: ConditionalWrite;
 }
 
 interface Host extends Parts {
@@ -41,14 +43,17 @@ export function attachmentsRoute(parts: Parts): WebRoute {
   /** Each request in flight holds a few blocks of memory. */
   const inFlight = new Set<{ readonly user: string }>();
   return async (call) => {
-    checkMethod(call, 'GET', 'HEAD', 'PUT', 'PATCH');
+    if (answersOptions(call, 'GET', 'HEAD', 'PUT', 'PATCH')) return;
     const { request, path, query } = call;
     const grant = await call.grant();
     call.response.setHeader('barista-holder', encodeURI(parts.attachments.holder));
     const isRead = request.method === 'GET' || request.method === 'HEAD';
     const encoded = path.length > 1 ? path : `/${encodeURIComponent(query.get('key') ?? '')}`;
     const key = keyOf(encoded, grant, isRead || isQuestion(call) ? 'read' : 'write');
-    checkParameters(call, request.method === 'PUT' ? ['key', 'ttlMs'] : ['key', 'hash', 'size']);
+    checkParameters(
+      call,
+      request.method === 'PUT' ? ['key', 'ttlMs'] : ['key', 'hash', 'size', ...(isRead ? ['bytes'] : [])],
+    );
     if (!isRead) checkWriteHeaders(call);
     const own = [...inFlight].filter(({ user }) => user === grant.user).length;
     if (inFlight.size >= TRANSFERS_MAX || own >= USER_TRANSFERS_MAX) {
@@ -66,12 +71,18 @@ export function attachmentsRoute(parts: Parts): WebRoute {
 }
 
 /** Stores a request's body, and then validates and writes its reference. */
-async function receiveWhole({ all, validate }: Host, call: WebCall, key: string, grant: WebGrant): Promise<void> {
+async function receiveWhole(
+  { all, validate, writeIf }: Host,
+  call: WebCall,
+  key: string,
+  grant: WebGrant,
+): Promise<void> {
   const { request, response } = call;
   const { 'content-type': type = '', 'content-length': length } = request.headers;
   if (Number(length) > ATTACHMENT_BYTES_MAX) {
     throw new HttpError(413, 'ERR_INVALID_VALUE', `an attachment has at most ${ATTACHMENT_BYTES_MAX} bytes`);
   }
+  const hasCondition = isConditional(call);
   const ttlMs = integerOf(call, 'ttlMs', TTL_MS_MAX);
   const lasting = ttlMs === undefined ? {} : { ttlMs };
   // After a failure the rest is discarded, because closing the connection could keep the client from reading the error.
@@ -81,8 +92,20 @@ async function receiveWhole({ all, validate }: Host, call: WebCall, key: string,
   });
   const operation = { kind: 'put', value: REFERENCES.encode(reference), ...lasting } as const;
   if (validate !== undefined) await promised<void>((done) => validate([{ key, operation }], grant, done));
-  await all.references.put(key, reference, lasting);
-  sendJson(response, 200, reference);
+
+  let isCreated = false;
+  if (hasCondition) isCreated = await writeIf(call, key, operation, tagOfReference);
+  else await all.references.put(key, reference, lasting);
+  sendJson(response.setHeader('etag', `"${reference.hash}"`), isCreated ? 201 : 200, reference);
+}
+
+function tagOfReference(value: Uint8Array): string {
+  try {
+    return `"${REFERENCES.decode(value).hash}"`;
+  } catch {
+    // A key with any other value exists too.
+    return tagOf(value);
+  }
 }
 
 function nameOf({ query }: WebCall, key: string): AttachmentName {
@@ -97,6 +120,7 @@ function countOf(text: unknown): number {
 
 /** Continues the upload of content that the key refers to, so that the validation of the reference covers it. */
 async function receivePiece({ attachments }: Host, call: WebCall, key: string): Promise<void> {
+  if (isConditional(call)) throw new BaristaError('ERR_OPTION', 'a piece of an upload takes no precondition');
   const name = nameOf(call, key);
   const offset = countOf(call.request.headers['upload-offset']);
   if (Number.isNaN(offset)) throw new BaristaError('ERR_OPTION', 'the header Upload-Offset must be an integer');
@@ -131,14 +155,12 @@ async function sendContent(host: Host, call: WebCall, key: string): Promise<void
     ? { ...nameOf(call, key), type: BYTES_TYPE }
     : await currentOf(host, key);
   const etag = `"${hash}"`;
-  const { 'if-match': ifMatch = '*', 'if-none-match': ifNoneMatch = '', 'if-range': ifRange = etag } = request.headers;
-  const lists = (tags: string): boolean => tags.split(',').some((tag) => ['*', etag].includes(tag.trim()));
-  if (!lists(ifMatch)) throw new HttpError(412, 'ERR_CONFLICT', `the content of ${quoted(key)} has changed`);
-  // Unlike If-Match, this compares weakly (RFC 9110, section 13.1.2).
-  if (lists(ifNoneMatch.replaceAll('W/', ''))) return void response.writeHead(304, { etag }).end();
+  const { 'if-range': ifRange = etag } = request.headers;
+  if (isNotModified(call, etag)) return void response.writeHead(304, { etag }).end();
+  const piece = pieceOf(call, size);
   // Ranges are defined only for GET (RFC 9110, section 14.2).
-  const range = request.method === 'GET' && ifRange === etag ? rangeOf(call, size) : null;
-  const [start, end] = range ?? [0, size];
+  const range = request.method === 'GET' && ifRange === etag && piece === null ? rangeOf(call, size) : null;
+  const [start, end] = piece ?? range ?? [0, size];
   const read = async (offset: number): Promise<Uint8Array> => {
     const asked = { name: { key, hash, size }, offset, bytesMax: Math.max(1, end - offset), replicates: false };
     const { bytes, received } = await promised<ReadAttachmentReply>((done) =>
@@ -167,6 +189,15 @@ async function sendContent(host: Host, call: WebCall, key: string): Promise<void
   }
   // After the header, a failure can only break off the response, which `pipeline` does.
   await pipeline(pieces(), response).catch(() => undefined);
+}
+
+/** Returns the start and the exclusive end of `?bytes=FIRST-LAST`, which no proxy drops as it may drop `Range`; else null. */
+function pieceOf({ query }: WebCall, size: number): readonly [number, number] | null {
+  const text = query.get('bytes');
+  if (text === null) return null;
+  const [first = Number.NaN, last = Number.NaN, ...more] = text.split('-').map(countOf);
+  if (first <= last && last < size && more.length === 0) return [first, last + 1];
+  throw new HttpError(416, 'ERR_OPTION', `bytes must be FIRST-LAST, within the ${size} bytes of the attachment`);
 }
 
 /** Returns the start and the exclusive end of a single range; null for the whole content. */

@@ -79,12 +79,25 @@ export function checkMethod({ request, response }: WebCall, ...methods: readonly
   throw new HttpError(405, 'ERR_UNKNOWN_METHOD', `${request.method} is not allowed here; use ${methods.join(', ')}`);
 }
 
+/** Answers OPTIONS with the methods, and returns true. For any other request, it is `checkMethod`. */
+export function answersOptions(call: WebCall, ...methods: readonly string[]): boolean {
+  const isOptions = call.request.method === 'OPTIONS';
+  if (isOptions) call.response.writeHead(204, { allow: methods.join(', ') }).end();
+  else checkMethod(call, ...methods);
+  return isOptions;
+}
+
 /**
- * Throws if a write has a precondition, a range or an encoding. Ignoring it would overwrite what the client meant to
- * protect, or store a part or compressed bytes as the whole value.
+ * Throws if a write has an unsupported precondition, a range or an encoding. Ignoring it would overwrite what the client
+ * meant to protect, or store a part or compressed bytes as the whole value.
  */
 export function checkWriteHeaders({ request: { headers } }: WebCall): void {
-  const header = Object.keys(headers).find((name) => /^(?:if(?:-.*)?|range|content-(?:range|encoding))$/.test(name));
+  // If-Modified-Since applies only to reads, and If-Match replaces If-Unmodified-Since (RFC 9110, section 13.1).
+  const isAllowed = (name: string): boolean =>
+    /^if-(?:match|none-match|modified-since)$/.test(name) || (name === 'if-unmodified-since' && 'if-match' in headers);
+  const header = Object.keys(headers).find(
+    (name) => /^(?:if(?:-.*)?|range|content-(?:range|encoding))$/.test(name) && !isAllowed(name),
+  );
   if (header !== undefined) throw new BaristaError('ERR_OPTION', `the header ${header} is not supported in a write`);
   if ((headers['transfer-encoding'] ?? 'chunked').toLowerCase() !== 'chunked')
     throw new BaristaError('ERR_OPTION', 'the only supported transfer-encoding is chunked');

@@ -5,7 +5,6 @@ import { DEFAULT_LIMITS, TTL_MS_MAX } from '../../base/limits.js';
 import { quoted } from '../../base/printable.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { binary } from '../../client/session/binary-codec.js';
-import type { Write } from '../../client/session/calls.js';
 import { openSession } from '../../client/session/replica-session.js';
 import type { Route } from '../../client/session/route.js';
 import type { Session } from '../../client/session/session.js';
@@ -13,7 +12,7 @@ import { isUnder } from '../../device/protocol/values.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
 import {
-  checkMethod,
+  answersOptions,
   checkWriteHeaders,
   HttpError,
   readBody,
@@ -22,7 +21,8 @@ import {
   type WebRoute,
 } from './http.js';
 import { API_BYTES_MAX, API_REQUESTS_MAX, LIST_BYTES, LIST_DEFAULT, LIST_MAX } from './limits.js';
-import { checkApplies, readPatch } from './patch.js';
+import { checkApplies, PATCH_TYPE, readPatch } from './patch.js';
+import { type ConditionalWrite, checkPreconditions, isConditional, isNotModified, tagOf } from './preconditions.js';
 import { endResponse } from './unread-body.js';
 import type { Validator } from './validation.js';
 
@@ -32,8 +32,16 @@ type Reply = readonly [
   body: Uint8Array,
 ];
 
+type HttpOperation = Extract<KvOperation, { kind: 'put' | 'delete' | 'merge' }>;
+
+interface Writers {
+  readonly session: Session<Uint8Array>;
+  readonly validate: Validator | undefined;
+  readonly writeIf: ConditionalWrite;
+}
+
 /** The HTTP API: `GET`, `PUT`, `PATCH` and `DELETE` of `/keys/KEY` or `/keys?key=KEY`, and `GET /keys?prefix=`. */
-export function keysRoute(route: Route, validate: Validator | undefined): WebRoute {
+export function keysRoute(route: Route, validate: Validator | undefined, writeIf: ConditionalWrite): WebRoute {
   // All requests go to one replica, so session guarantees would add nothing.
   const session = openSession(route, { codec: binary, guarantees: [] });
   const limits = { connectionsMax: API_REQUESTS_MAX, heldBytesMax: API_BYTES_MAX, idleMsMin: 0 };
@@ -42,7 +50,8 @@ export function keysRoute(route: Route, validate: Validator | undefined): WebRou
     const call = withKeyInPath(asked);
     const { request, response, path } = call;
     const isList = path === '' || path === '/';
-    checkMethod(call, 'GET', 'HEAD', ...(isList ? [] : ['PUT', 'PATCH', 'DELETE']));
+    if (request.method === 'OPTIONS' && !isList) response.setHeader('accept-patch', PATCH_TYPE);
+    if (answersOptions(call, 'GET', 'HEAD', ...(isList ? [] : ['PUT', 'PATCH', 'DELETE']))) return;
     const grant = await call.grant();
     if (response.destroyed) return;
     if (requests.load.connections >= API_REQUESTS_MAX) {
@@ -54,28 +63,48 @@ export function keysRoute(route: Route, validate: Validator | undefined): WebRou
     if (request.method !== 'GET' && request.method !== 'HEAD') {
       const key = keyOf(path, grant, 'write');
       const operation = await operationOf(call, (bytes) => requests.holds(entry, bytes));
-      if (operation.kind === 'merge') checkApplies(operation, key, await currentOf(session, key));
-      const write = (): Promise<Write> =>
-        operation.kind === 'merge'
-          ? session.merge(key, operation.value, operation.procedure)
-          : session.write(key, operation);
-      // The write starts in the same step as the verdict. After an `await`, other requests could have been checked against
-      // the same value.
-      const written =
-        validate === undefined
-          ? write()
-          : new Promise<Write>((resolve, reject) =>
-              validate([{ key, operation }], grant, (verdict) =>
-                verdict.ok ? resolve(write()) : reject(verdict.error),
-              ),
-            );
-      if ((await written).kind !== 'accepted') throw behind();
-      return endResponse(response.writeHead(204));
+      return endResponse(response.writeHead(await store({ session, validate, writeIf }, call, grant, key, operation)));
     }
     const [type, body] = await (isList ? list(session, call, grant) : get(session, call, grant));
+    const etag = tagOf(body);
+    if (isNotModified(call, etag)) return void response.writeHead(304, { etag }).end();
     requests.holds(entry, body.length);
-    response.writeHead(200, { 'content-type': type, 'content-length': body.length }).end(body);
+    response.writeHead(200, { 'content-type': type, 'content-length': body.length, etag }).end(body);
   };
+}
+
+/** Validates and makes a write. Resolves to the status of the response. */
+async function store(
+  { session, validate, writeIf }: Writers,
+  call: WebCall,
+  grant: WebGrant,
+  key: string,
+  operation: HttpOperation,
+): Promise<number> {
+  const hasCondition = isConditional(call);
+  const current = hasCondition || operation.kind === 'merge' ? await currentOf(session, key) : undefined;
+  if (operation.kind === 'merge') checkApplies(operation, key, current);
+  // The hook could refuse an outdated write for another reason, and the client would not know to read again.
+  if (hasCondition) checkPreconditions(call, current && tagOf(current));
+
+  const write = async (): Promise<number> => {
+    if (hasCondition) return (await writeIf(call, key, operation, tagOf)) && operation.kind !== 'delete' ? 201 : 204;
+    const written = await (operation.kind === 'merge'
+      ? session.merge(key, operation.value, operation.procedure)
+      : session.write(key, operation));
+    if (written.kind !== 'accepted') throw behind();
+    return 204;
+  };
+  // The write starts in the same step as the verdict. After an `await`, other requests could have been checked against
+  // the same value.
+  const status = await (validate === undefined
+    ? write()
+    : new Promise<number>((resolve, reject) =>
+        validate([{ key, operation }], grant, (verdict) => (verdict.ok ? resolve(write()) : reject(verdict.error))),
+      ));
+
+  if (operation.kind === 'put') call.response.setHeader('etag', tagOf(operation.value));
+  return status;
 }
 
 /** Clients and proxies resolve or refuse `..` in a path, even if it is percent-encoded, but leave a query alone. */
@@ -87,10 +116,7 @@ function withKeyInPath(call: WebCall): WebCall {
   return { ...call, path: `/${encodeURIComponent(key)}`, query };
 }
 
-async function operationOf(
-  call: WebCall,
-  holds: (bytes: number) => void,
-): Promise<Extract<KvOperation, { kind: 'put' | 'delete' | 'merge' }>> {
+async function operationOf(call: WebCall, holds: (bytes: number) => void): Promise<HttpOperation> {
   const { method } = call.request;
   checkParameters(call, method === 'PUT' ? ['ttlMs'] : method === 'PATCH' ? ['create'] : []);
   checkWriteHeaders(call);

@@ -8,7 +8,7 @@ import { isTooDeep, jsonIn } from '../../kv/machine/json-text.js';
 import { checkOperation, type KvOperation } from '../../kv/machine/kv.js';
 import { HttpError, readBody, type WebCall } from './http.js';
 
-const PATCH_TYPE = 'application/merge-patch+json';
+export const PATCH_TYPE = 'application/merge-patch+json';
 const { valueBytesMax } = DEFAULT_LIMITS;
 
 export type Patch = Extract<KvOperation, { kind: 'merge' }>;

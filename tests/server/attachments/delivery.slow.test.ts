@@ -347,7 +347,7 @@ describe('a pinned key', () => {
     const spy = intercepting((_, send) => send());
     const pad = await device(url, options);
     // An earlier pause would fail the fetch, which is retried only after 30 seconds.
-    await until(() => spy.mock.calls.some(([, init]) => init?.headers?.range?.endsWith(`-${MIB}`)));
+    await until(() => spy.mock.calls.some(([url]) => `${url}`.endsWith(`-${MIB}`)));
     pad.pause();
     expectBytes(await until(() => bytesAt(pad.photos, 'film').catch(() => null)), noise(MIB + 1, 1));
   });

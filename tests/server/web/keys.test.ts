@@ -55,7 +55,7 @@ test('bad requests are refused, and write nothing', async () => {
     [400, `/keys/${'k'.repeat(5_000)}`],
     [400, '/keys/k?ttlMs=soon'],
     [400, '/keys/k?ttl=5'],
-    [400, '/keys/k', { headers: { 'if-none-match': '*' } }],
+    [400, '/keys/k', { headers: { 'if-none-match': 'unquoted' } }],
     [405, '/keys/k', { method: 'POST' }],
     [405, '/keys'],
     [400, '/keys?limit=0', { method: 'GET', body: undefined }],

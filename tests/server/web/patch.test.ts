@@ -82,8 +82,6 @@ test('a patch that is invalid or cannot apply is refused, and writes nothing', a
 test.each([
   { 'content-range': 'bytes 0-1/80' },
   { range: 'bytes=0-1' },
-  { 'if-match': '"1"' },
-  { 'if-none-match': '*' },
   { 'if-unmodified-since': 'Sat, 01 Jan 2000 00:00:00 GMT' },
   { 'if-range': '"1"' },
   { if: '(["1"])' },

@@ -32,7 +32,7 @@ const config = mergeConfig(pageConfig, {
 if (!flags.dev) await build(config);
 const web = flags.dev ? await (await createServer(config)).listen() : await preview(config);
 
-await replica.serveDevices(web.httpServer, ACCESS);
+await replica.serveDevices(web.httpServer, { path: '/sync', ...ACCESS });
 
 const { local, network } = web.resolvedUrls;
 console.log(`The order pad is at ${[...local, ...network].join(' and ')}`);

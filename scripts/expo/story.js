@@ -91,10 +91,11 @@ const PARTS = {
     jobs.index('urgent', (job) => ['Job 5', 'Job 2555', 'Job 13333'].includes(job.title));
     check('a changed index is built again', await jobs.count({ index: 'urgent', equals: true }, PATIENT), 3);
 
-    // No timer runs, so only the return to the foreground can replace the dead connection.
+    // The connection dies without notice. In the foreground, timers run again, and the device finds that out.
     setAppState('background');
     await call('suspend');
     const write = await jobs.merge('3', { title: 'From the pocket' });
+    await call('resume');
     setAppState('active');
     await write.accepted(PATIENT);
     check('the device syncs in the foreground', (await call('get', 'job/3')).title, 'From the pocket');

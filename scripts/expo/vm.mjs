@@ -71,6 +71,9 @@ function operationsOf(reply) {
       isSuspended = true;
       for (const id of [...sockets.keys()]) operations.disconnect(id);
     },
+    resume: () => {
+      isSuspended = false;
+    },
     patch: async (key, patch) => {
       const request = { method: 'PATCH', headers: { 'content-type': 'application/merge-patch+json' } };
       const { status } = await fetch(`${replica.web}/keys/${key}`, { body: JSON.stringify(patch), ...request });

@@ -17,7 +17,7 @@ export interface DeviceOptions {
   readonly name: string;
   /** The user, at most 224 bytes. A server accepts only a token of this user. Default: "anonymous". */
   readonly user?: string;
-  /** The web addresses of replicas of one cluster, such as `https://a.example`. They are tried in this order. */
+  /** The web addresses of replicas of one cluster, such as `https://a.example`, or in a page `/sync`. They are tried in this order. */
   readonly servers: readonly string[];
   /** The user's token, or a function that returns a current one. It is called for each connection, and before a write is refused. */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>);

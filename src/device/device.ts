@@ -16,6 +16,7 @@ import {
 import type { BatchPart } from '../client/session/calls.js';
 import { SessionCounterParts, SessionParts, SessionSetParts } from '../client/session/collection-parts.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
+import { checkOnDevice } from '../kv/machine/kv-batch.js';
 import type {
   Device,
   DeviceAttachments,
@@ -164,6 +165,7 @@ export class OpenDevice implements Device {
   }
 
   async batch(parts: readonly BatchPart<string>[]): Promise<DeviceWrite> {
+    if (Array.isArray(parts) && parts.some((part) => part?.kind === 'check')) throw checkOnDevice();
     return writeParts(this.core, encodeParts(utf8, parts));
   }
 

@@ -107,8 +107,8 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
   const registry = new ProgramProcedures(procedures, { info: () => undefined, warn: (_, text) => console.warn(text) });
   for (const procedure of own) registry.register(procedure);
   const storage = options.storage ?? (await platform.openStorage(name, user, options));
-  let opened: Device | undefined;
-  await storage.attachDevice?.({ name, user, reconnect: () => opened?.reconnect() });
+  let opened: OpenDevice | undefined;
+  await storage.attachDevice?.({ name, user, reconnect: () => opened?.core.probe() });
   const credentials = new Credentials(token);
   const environment = platform.environment ?? machineEnvironment();
   const blobs = blobPortOf(storage.blobs);
@@ -144,12 +144,16 @@ function wrong(message: string): BaristaError {
 /** Returns the address without a final slash. */
 function serverOf(server: string): string {
   try {
-    const { protocol, origin, pathname, search, username } = new URL(server);
+    // Only a path is resolved against the page. A host without its scheme would become a path too.
+    const page = /^\.{0,2}\//.test(server) ? (globalThis as { location?: { href: string } }).location?.href : undefined;
+    const { protocol, origin, pathname, search, username } = new URL(server, page);
     if (/^https?:$/.test(protocol) && search + username === '') return origin + pathname.replace(/\/$/, '');
   } catch {
     // The message below describes every invalid address.
   }
-  throw wrong(`the server ${JSON.stringify(server)} is not an address such as "http://localhost:7080"`);
+  throw wrong(
+    `the server ${JSON.stringify(server)} is not an address such as "http://localhost:7080", or in a page "/sync"`,
+  );
 }
 
 function noToken(cause: unknown): BaristaError {

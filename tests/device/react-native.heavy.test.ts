@@ -168,26 +168,61 @@ test('a database with other tables, or without its key, is refused and left alon
   expect(() => storageOf(Promise.resolve(shared))).toThrow('await openDatabaseAsync');
 });
 
-test('in the foreground the device replaces its connection at once, unless it is paused or closed', async () => {
+test('in the foreground the device replaces only a dead connection, unless it is paused or closed', async () => {
   const replica = await webReplica();
   const listeners = new Set();
   const foreground = (listener) => {
     listeners.add(listener);
     return () => listeners.delete(listener);
   };
-  const dialed = vi.fn(dial);
-  const device = await deviceAt(replica.web, { dial: dialed, storage: storageOf(fresh(), foreground) });
+  const [received, token] = [[], vi.fn(() => 'token')];
+  let kill: () => void;
+  const dialed = (server, events) => {
+    let isDead = false;
+    kill = () => {
+      isDead = true;
+    };
+    return dial(server, { ...events, message: (text) => isDead || (received.push(text) && events.message(text)) });
+  };
+  const device = await deviceAt(replica.web, { dial: dialed, token, storage: storageOf(fresh(), foreground) });
   await device.synced();
   const [returned] = listeners;
-  dialed.mockClear();
   returned();
-  await vi.waitFor(() => expect(dialed).toHaveBeenCalledTimes(1), 60_000);
+  await vi.waitFor(() => expect(received).toContain('{"type":"pong"}'), 60_000);
+  expect(token).toHaveBeenCalledTimes(1);
+  kill();
+  returned();
+  await vi.waitFor(() => expect(token).toHaveBeenCalledTimes(2), 60_000);
   await device.synced();
   device.pause();
   returned();
   expect(device.status).toMatchObject({ paused: true, link: 'offline' });
   await device.close();
   expect(listeners.size).toBe(0);
+});
+
+test('a system sheet, such as that of Face ID, is no return to the foreground', async () => {
+  const native = join(scratch(), 'native.js');
+  writeFileSync(native, 'export const AppState = { addEventListener(_, listener) { AppState.become = listener; } };');
+  const stdin = {
+    contents: "export * from 'barista/react-native'; export * from 'react-native';",
+    resolveDir: process.cwd(),
+  };
+  const { outputFiles } = await build({
+    stdin,
+    bundle: true,
+    globalName: 'app',
+    alias: { 'react-native': native },
+    write: false,
+  });
+  const { AppState, sqliteStorage } = new Function('WebSocket', `${outputFiles[0].text}; return app;`)(class {});
+  const reconnect = vi.fn();
+  await sqliteStorage(fresh()).attachDevice({ name: 'van', user: 'ana', reconnect });
+
+  for (const state of ['inactive', 'active']) AppState.become(state);
+  expect(reconnect).toHaveBeenCalledTimes(0);
+  for (const state of ['background', 'inactive', 'active', 'inactive', 'active']) AppState.become(state);
+  expect(reconnect).toHaveBeenCalledTimes(1);
 });
 
 describe('with the globals of React Native', () => {

@@ -14,7 +14,7 @@ export async function openCafe(waiter, open = openDevice) {
   const device = await open({
     name: 'order-pad',
     user: waiter,
-    servers: [location.origin],
+    servers: ['/sync'],
     follow: ['menu/', 'order/'],
   });
   const menu = device.collection('menu/', json());

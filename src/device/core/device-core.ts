@@ -215,6 +215,11 @@ export class DeviceCore {
     if (this.#closed === null) this.#link.wake();
   }
 
+  /** Like `wake`, when the application returns to the foreground. */
+  probe(): void {
+    if (this.#closed === null) this.#link.probe();
+  }
+
   /** Carries out a command of this instance's application, or with `isOwn` false, that of another instance. */
   command(command: LinkCommand, isOwn = true): void {
     const link = this.#link;

@@ -25,6 +25,8 @@ const RETRY_MS_MAX = 30_000;
  */
 const REPLY_MS = 15_000;
 const REPLY_MS_MAX = 20 * 60_000;
+/** How long a reply may take after the application was suspended. */
+const PROBE_MS = 5_000;
 
 /** One connection, from the moment at which the link wants it. */
 export interface Session {
@@ -102,6 +104,14 @@ export class Link {
   wake(): void {
     if (this.#session === null) this.restart();
     else if (this.isWelcomed && !this.#isAwaiting) this.send({ type: 'ping' });
+  }
+
+  /** Like `wake`, after a suspension. That often ends a connection without notice, so the reply must come quickly. */
+  probe(): void {
+    // Reads wait for the new attempt.
+    if (!this.isPaused) this.isDown = false;
+    this.wake();
+    if (this.isWelcomed) this.#arm(PROBE_MS, () => this.restart());
   }
 
   /** Notes that the connection has done useful work, so that the next pause is short. */

@@ -29,7 +29,7 @@ export interface StorageCommit {
 export interface StorageOwner {
   readonly name: string;
   readonly user: string;
-  /** Makes the device sync at once, unless it is paused. Call it when the platform resumes the application. */
+  /** Reconnects, unless the connection works or the device is paused. Call it when the platform resumes the application. */
   reconnect(): void;
 }
 

@@ -20,8 +20,8 @@ export function readPage(name: string, section = 'guide'): Page {
   return { name, program, isPlain: !text.includes('```ts\n'), prints };
 }
 
-/** Pages whose examples need running servers, or Expo. scripts/try-expo.mjs checks the types of the latter. */
-const WITH_SERVERS = ['postgres.md', 'react-native.md'];
+/** Pages whose examples need running servers, a browser, or Expo. scripts/try-expo.mjs checks the types of the latter. */
+const WITH_SERVERS = ['offline-pages.md', 'postgres.md', 'react-native.md'];
 
 export const PAGES: readonly Page[] = [
   readPage('quickstart', 'start'),

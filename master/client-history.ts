@@ -122,7 +122,7 @@ export class ClientHistory {
       pipelineGet: () => false,
       write: (client, key, operation) =>
         this.#write(cluster, client, [{ key, operation }], () => cluster.write(client, key, operation)),
-      batch: (client, parts) => this.#write(cluster, client, parts, () => cluster.batch(client, parts)),
+      batch: (client, parts, checks) => this.#write(cluster, client, parts, () => cluster.batch(client, parts, checks)),
       get: (client, key) => this.#get(cluster, client, key),
       pause: (id) => cluster.pause(id).then(() => setPaused(id, true)),
       resume: (id) => cluster.resume(id).finally(() => setPaused(id, false)),

@@ -2,7 +2,7 @@ import type { BaristaError } from '../src/base/errors.js';
 import type { Origin } from '../src/base/ids.js';
 import type { Done } from '../src/base/outcome.js';
 import type { Conflict } from '../src/kv/core/messages/conflict.js';
-import type { BatchPart } from '../src/kv/core/messages/messages.js';
+import type { BatchCheck, BatchPart } from '../src/kv/core/messages/messages.js';
 import type { VersionVector } from '../src/kv/core/model/version-vector.js';
 import type { Guarantee, SessionState } from '../src/kv/core/sessions/session.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
@@ -77,7 +77,7 @@ export interface Cluster {
   retireServer(id: string): Promise<void>;
   write(client: string, key: string, operation: KvOperation): Promise<WriteResult>;
   /** Writes several keys as one atomic write. */
-  batch(client: string, parts: readonly BatchPart<KvOperation>[]): Promise<WriteResult>;
+  batch(client: string, parts: readonly BatchPart<KvOperation>[], checks?: readonly BatchCheck[]): Promise<WriteResult>;
   get(client: string, key: string): Promise<GetResult>;
   /**
    * Pipelines a `write`: starts it before earlier calls have completed. `pipelineGet` does the same for `get`. Returns

@@ -20,8 +20,8 @@ import type { NodeResult } from './scripted-group.js';
 /** Pictures show accept times in a form of their own. */
 type FormatTime = (time: number) => string;
 
-/** `key:value`, `key:ERR_KEY`, `key:ERR_DEP` or `key:ERR_CONN`. */
-export function formatGet(key: string, result: GetResult): string {
+/** `key:value`, `key:ERR_KEY`, `key:ERR_DEP`, `key:ERR_NODE` or `key:ERR_CONN`. */
+export function formatGet(key: string, result: GetResult | { readonly kind: 'ERR_NODE' }): string {
   return `${printable(key)}:${result.kind === 'found' ? formatValue(result.value) : result.kind}`;
 }
 

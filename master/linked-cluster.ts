@@ -7,10 +7,11 @@ import { isUnreachable } from '../src/base/retry/failures.js';
 import { Client } from '../src/client/client.js';
 import type { LogReply, PullOutcome, StabilizeReply, Status, StoreReply } from '../src/kv/core/messages/admin.js';
 import type { Conflict, ConflictsReply } from '../src/kv/core/messages/conflict.js';
-import type { BatchPart, ReadReply, WriteReply } from '../src/kv/core/messages/messages.js';
+import type { BatchCheck, BatchPart, ReadReply, WriteReply } from '../src/kv/core/messages/messages.js';
 import type { VersionVector } from '../src/kv/core/model/version-vector.js';
 import { type Guarantee, Session, type SessionState } from '../src/kv/core/sessions/session.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
+import { checkOnDevice } from '../src/kv/machine/kv-batch.js';
 import { mayMismatch } from '../src/kv/machine/type-mismatch.js';
 import type { Cluster, ClusterOptions, Ids } from './cluster.js';
 import { describeNoEffect, isPrinted } from './format.js';
@@ -270,8 +271,13 @@ export class LinkedCluster implements Cluster {
     return this.#write(clientId, [{ key, operation }], (client, done) => client.write(key, operation, done));
   }
 
-  batch(clientId: string, parts: readonly BatchPart<KvOperation>[]): Promise<WriteResult> {
-    return this.#write(clientId, parts, (client, done) => client.batch(parts, done));
+  async batch(
+    clientId: string,
+    parts: readonly BatchPart<KvOperation>[],
+    checks: readonly BatchCheck[] = [],
+  ): Promise<WriteResult> {
+    if (checks.length > 0 && this.devices.has(clientId)) throw checkOnDevice();
+    return this.#write(clientId, parts, (client, done) => client.batch(parts, done, checks));
   }
 
   async #write(

@@ -2,7 +2,7 @@ import { BaristaError } from '../src/base/errors.js';
 import { TTL_MS_MAX } from '../src/base/limits.js';
 import { didYouMean } from '../src/base/nearest.js';
 import { quoted } from '../src/base/printable.js';
-import type { BatchPart } from '../src/kv/core/messages/messages.js';
+import type { BatchCheck, BatchPart } from '../src/kv/core/messages/messages.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import { lexLine } from './script.js';
 
@@ -110,6 +110,21 @@ export function partFrom(text: string): BatchPart<KvOperation> | null {
     throw new BaristaError('ERR_SYNTAX', message, { advice: `Nothing was written. Usage: ${form.usage}` });
   }
   return { key, operation: form.of(...carried) };
+}
+
+/** Parses `check KEY VALUE` or `checkAbsent KEY` in a batch; null for any other text. */
+export function checkFrom(text: string): BatchCheck | null {
+  if (!/^\s*check(?:Absent)?(?:\s|$)/.test(text)) return null;
+  // The value is written as that of a put.
+  const put = BY_NAME.get('put') as OperationForm;
+  const [name, key, ...values] = lexLine(text, () => restAt(put));
+  if (key === undefined || values.length !== (name === 'check' ? 1 : 0)) {
+    const advice = 'Nothing was written. Usage: check KEY VALUE, or checkAbsent KEY';
+    throw new BaristaError('ERR_SYNTAX', `invalid check ${quoted(text)}`, { advice });
+  }
+
+  const operation = name === 'check' ? put.of(...values) : null;
+  return { key, expected: operation?.kind === 'put' ? operation.value : null };
 }
 
 /** Parses the number of an increment. */

@@ -3,7 +3,7 @@ import { unwrap } from '../src/base/outcome.js';
 import { quoted } from '../src/base/printable.js';
 import { CLIENT, type Command, type CommandResult, define, type Output, type Parameter } from './command.js';
 import { formatGet } from './format.js';
-import { OPERATION_FORMS, type OperationForm, partFrom, restAt, wordsOf } from './operation-syntax.js';
+import { checkFrom, OPERATION_FORMS, type OperationForm, partFrom, restAt, wordsOf } from './operation-syntax.js';
 import type { WriteResult } from './results.js';
 
 const OPERATION: Parameter = { name: 'OPERATION', ids: 'none' };
@@ -15,20 +15,24 @@ export const WRITE_COMMANDS: readonly Command[] = [
     name: 'batch',
     parameters: [CLIENT, OPERATION],
     repeats: true,
-    help: 'writes several keys atomically; each OPERATION is one of the above, in quotes and without the client',
-    prints: 'KEY:ERR_DEP for each key, if no replica meets the session guarantees',
+    help: 'writes several keys atomically; each OPERATION is one of the above, in quotes and without the client, or "check KEY VALUE" or "checkAbsent KEY"',
+    prints: 'KEY:ERR_DEP for each key, if no replica meets the session guarantees; KEY:ERR_NODE if a check fails',
     async run(cluster, [client, ...operations], output) {
       const bare = operations.find((operation) => /^[^\s#]+$/.test(operation.trim()));
       if (bare !== undefined) {
         const advice = 'Put quotes around each operation: batch CLIENT "put KEY VALUE" "delete KEY"';
         throw new BaristaError('ERR_SYNTAX', `invalid operation ${quoted(bare)}`, { advice });
       }
-      const parts = operations.map(partFrom).filter((part) => part !== null);
-      return finishWrite(
-        parts.map(({ key }) => key),
-        await cluster.batch(client, parts),
-        output,
-      );
+      const checks = operations.flatMap((text) => checkFrom(text) ?? []);
+      const parts = operations.filter((text) => checkFrom(text) === null).flatMap((text) => partFrom(text) ?? []);
+      const keys = parts.map(({ key }) => key);
+
+      try {
+        return finishWrite(keys, await cluster.batch(client, parts, checks), output);
+      } catch (thrown) {
+        if (!(thrown instanceof BaristaError && thrown.code === 'ERR_NODE')) throw thrown;
+        return refuse(keys, 'ERR_NODE', output);
+      }
     },
   }),
 ];
@@ -37,7 +41,11 @@ export const WRITE_COMMANDS: readonly Command[] = [
 function finishWrite(keys: readonly string[], result: WriteResult, output: Output): CommandResult {
   if (result === undefined) return 'ran';
   if (result !== 'ERR_DEP') return { remarks: result };
-  for (const key of keys) output.print(formatGet(key, { kind: result }));
+  return refuse(keys, result, output);
+}
+
+function refuse(keys: readonly string[], kind: 'ERR_DEP' | 'ERR_NODE', output: Output): CommandResult {
+  for (const key of keys) output.print(formatGet(key, { kind }));
   return 'refused';
 }
 

@@ -58,6 +58,7 @@ function commandBefore(lines: readonly ScriptLine[], { number }: ScriptLine): re
 function whyNeverPrinted(output: string, [name = '', , key = '']: readonly string[]): string | null {
   const command = findCommand(name);
   if (command === undefined) return null;
+  if (name === 'batch' && output.endsWith(':ERR_NODE')) return null;
   if (WRITE_COMMANDS.includes(command)) return output.endsWith(':ERR_DEP') ? null : `${name} prints only KEY:ERR_DEP`;
   if (command.prints === null) return output.startsWith('ERR_') ? null : `${name} prints nothing`;
   const prefix = `${printable(key)}:`;

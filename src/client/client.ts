@@ -5,13 +5,14 @@ import { RETRY_WINDOW_MS_DEFAULT } from '../base/limits.js';
 import { type Done, fail, promised, succeed } from '../base/outcome.js';
 import { type CallTime, Failover, type FailoverStep, UNTIMED } from '../base/retry/failover.js';
 import type { Submission } from '../kv/core/messages/calls.js';
-import type { BatchPart, ReadReply, WriteReply } from '../kv/core/messages/messages.js';
+import { checksOf } from '../kv/core/messages/calls.js';
+import type { BatchCheck, BatchPart, ReadReply, WriteReply } from '../kv/core/messages/messages.js';
 import type { ReadManyReply } from '../kv/core/messages/read.js';
 import { type AcceptStamp, hasSameStamp } from '../kv/core/model/write.js';
 import type { ClientConnection } from '../kv/core/ports/connections.js';
 import type { Session } from '../kv/core/sessions/session.js';
 import { checkOperation, type KvOperation } from '../kv/machine/kv.js';
-import { checkParts } from '../kv/machine/kv-batch.js';
+import { checkParts, excessOfChecks } from '../kv/machine/kv-batch.js';
 import { describeMismatch, mayMismatch } from '../kv/machine/type-mismatch.js';
 import { startStopwatch } from './session/arguments.js';
 import { trackGet, trackGetMany, trackWrite } from './session/bookkeeping.js';
@@ -132,15 +133,18 @@ export class Client {
     );
   }
 
-  /** Writes several keys as one atomic write. */
-  batch(parts: readonly BatchPart<KvOperation>[], done: Done<WriteReply>): void {
+  /** Writes several keys as one atomic write. Fails with ERR_NODE unless all `checks` hold at the accepting replica. */
+  batch(parts: readonly BatchPart<KvOperation>[], done: Done<WriteReply>, checks: readonly BatchCheck[] = []): void {
     for (const { key, operation } of parts) {
       const wrong = checkKey(key) ?? checkOperation(operation);
       if (wrong !== null) return done(fail(wrong));
     }
-    const wrong = checkParts(parts);
+    const wrong =
+      checks.map(({ key }) => checkKey(key)).find((error) => error !== null) ??
+      checkParts(parts) ??
+      excessOfChecks(checks);
     if (wrong !== null) return done(fail(wrong));
-    this.#submit(this.session.batch(parts), done);
+    this.#submit(this.session.checkedBatch(parts, checks), done);
   }
 
   #submit(request: Submission<KvOperation>, done: Done<WriteReply>): void {
@@ -150,7 +154,8 @@ export class Client {
   #send(request: Submission<KvOperation>, done: Done<WriteReply>): void {
     const write = (connection: Connection, answer: Done<WriteReply>): void =>
       connection.write(request, this.#timeoutMs, answer);
-    if (this.retryAt === 'any-replica') return this.#tryEach(write, done, this.#retryLimit);
+    if (this.retryAt === 'any-replica' && checksOf(request).length === 0)
+      return this.#tryEach(write, done, this.#retryLimit);
     const first = new FirstReplica();
     const round = (ended: Done<WriteReply>): void =>
       this.#tryEach<WriteReply>(

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { transformWithEsbuild } from 'vite';
@@ -19,8 +19,8 @@ let folder: string;
 beforeAll(() => {
   folder = mkdtempSync(join(tmpdir(), 'barista-guide-'));
   mkdirSync(PROGRAMS, { recursive: true });
-  for (const recipe of ['bookings', 'tickets'])
-    copyFileSync(join(ROOT, 'examples', recipe, `${recipe}.js`), join(PROGRAMS, `${recipe}.js`));
+  for (const recipe of ['bookings/bookings.js', 'bookings/commands.js', 'bookings/primary.js', 'tickets/tickets.js'])
+    copyFileSync(join(ROOT, 'examples', recipe), join(PROGRAMS, basename(recipe)));
   for (const { name, program } of PAGES) writeFileSync(join(PROGRAMS, `${name}.ts`), program);
 });
 

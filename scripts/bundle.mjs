@@ -115,8 +115,9 @@ if (isDue) {
 }
 
 /**
- * Defers loading rarely used Node modules until one of their functions is first called. Their classes then cannot be
- * extended, nor their functions promisified.
+ * Defers loading rarely used Node modules until one of their functions is first called. A class is replaced by a
+ * proxy, so that `instanceof`, `extends` and its static members work. A function loses its properties, such as its own form
+ * for `promisify`. An import of any other value fails the build.
  */
 function loadLate({ onResolve, onLoad }) {
   const filter = /^node:(?:crypto|dns|fs\/promises|module|tls|url|v8|worker_threads|zlib)$/;
@@ -128,17 +129,23 @@ function loadLate({ onResolve, onLoad }) {
     const names = Object.entries(await import(path)).flatMap(([name, value]) =>
       typeof value === 'function' && name !== 'default' ? [name] : [],
     );
-    const functions = names.map(
+    const lateClass = `const lateClass = (load) => {
+      const late = new Proxy(function () {}, {
+        get: (_, key) => load()[key],
+        construct: (_, args, target) => Reflect.construct(load(), args, target === late ? load() : target),
+      });
+      return late;
+    };`;
+    const functions = names.map((name) => {
       // Node's TLS module lacks a function if a certificate has loaded part of it first.
-      (name) => `export function ${name}(...args) {
-        ${name === 'X509Certificate' ? "require('node:tls');" : ''}
-        const called = require('${path}').${name};
-        return new.target === undefined ? called(...args) : new called(...args);
-      }`,
-    );
+      const real = `(${name === 'X509Certificate' ? "require('node:tls'), " : ''}require('${path}').${name})`;
+      return /^[A-Z]/.test(name)
+        ? `export const ${name} = /* @__PURE__ */ lateClass(() => ${real});`
+        : `export function ${name}(...args) { return ${real}(...args); }`;
+    });
     // A list of all functions would make the bundle depend on the Node.js that builds it.
     const whole = `export default /* @__PURE__ */ new Proxy({}, { get: (_, name) => require('${path}')[name] });`;
-    return { contents: [...functions, whole].join('\n') };
+    return { contents: [lateClass, ...functions, whole].join('\n') };
   });
 }
 

@@ -60,6 +60,7 @@ export function certify(
     const message = `the CA key has type ${signer.key.asymmetricKeyType}; only ec and rsa are supported`;
     throw new BaristaError('ERR_OPTION', message);
   }
+  const issuerId = (signer.certificate && statedIdOf(signer.certificate)) ?? idOf(createPublicKey(signer.key));
   const serial = randomBytes(16);
   const ends = signer.certificate === null ? until : Math.min(until, Date.parse(signer.certificate.validTo));
   const content = sequence(
@@ -70,7 +71,7 @@ export function certify(
     sequence(time(from), time(ends)),
     own,
     publicKey.export({ type: 'spki', format: 'der' }),
-    element(0xa3, sequence(...extensions(holder.kind, idOf(publicKey), idOf(createPublicKey(signer.key))))),
+    element(0xa3, sequence(...extensions(holder.kind, idOf(publicKey), issuerId))),
   );
   const signature = sign('sha256', content, signer.key);
   return new X509Certificate(sequence(content, algorithm, bits(signature)));
@@ -110,6 +111,25 @@ function idOf(key: KeyObject): Buffer {
   return createHash('sha1')
     .update(der.subarray(contentOf(der, bitString) + 1))
     .digest();
+}
+
+/** The subject key identifier of a CA; null if it has none. It may be any value, and must be copied (RFC 5280, 4.2.1.2). */
+function statedIdOf({ raw }: X509Certificate): Buffer | null {
+  const tagged = childrenOf(raw, contentOf(raw, 0)).find((at) => raw[at] === 0xa3);
+  for (const extension of tagged === undefined ? [] : childrenOf(raw, contentOf(raw, tagged))) {
+    // Extension: its name, optionally whether it is critical, and its value inside an octet string.
+    const name = contentOf(raw, extension);
+    if (!raw.subarray(name, endOf(raw, name)).equals(identifier('2.5.29.14'))) continue;
+    const value = contentOf(raw, childrenOf(raw, extension).at(-1) as number);
+    return raw.subarray(contentOf(raw, value), endOf(raw, value));
+  }
+  return null;
+}
+
+function childrenOf(der: Buffer, parent: number): readonly number[] {
+  const children: number[] = [];
+  for (let at = contentOf(der, parent); at < endOf(der, parent); at = endOf(der, at)) children.push(at);
+  return children;
 }
 
 /** The raw subject of a certificate, so that the issuer name matches byte for byte. */

@@ -6,9 +6,12 @@ import type { ReplicaId } from '../../base/ids.js';
 /* The DNS-SD records (RFC 6763) with which a replica announces itself. */
 
 export const SERVICE = '_barista._tcp.local';
+/** The name under which browsers ask for all types of service (RFC 6763, 9). */
+const SERVICE_TYPES = '_services._dns-sd._udp.local';
 /** A TXT string has at most 255 bytes. This leaves room for its key, and for the suffix of an ID. */
 export const NAME_BYTES_MAX = 230;
 const TTL_SECONDS = 120;
+const ONE_SHOT_TTL_SECONDS = 10;
 /** The most announcements that are read from one packet. A replica sends one. */
 const PER_PACKET_MAX = 4;
 
@@ -34,7 +37,19 @@ export function recordsOf({ cluster, id, port }: Announcement, host: string): An
     { type: 'SRV', name: instance, ttl, flush: true, data: { target, port } },
     { type: 'TXT', name: instance, ttl, flush: true, data: [`cluster=${cluster}`, `id=${id}`] },
     { type: 'A', name: target, ttl, flush: true, data: host },
+    { type: 'PTR', name: SERVICE_TYPES, ttl, data: SERVICE },
   ];
+}
+
+/** The reply to a resolver that does not take part in multicast DNS, and so never learns of a change (RFC 6762, 6.7). */
+export function oneShotReply(
+  records: readonly Answer[],
+  questions: readonly { readonly name: string; readonly type: string }[],
+): ResponseOutgoingPacket {
+  const isAsked = (record: Answer): boolean =>
+    questions.some(({ name, type }) => name.toLowerCase() === record.name && (type === record.type || type === 'ANY'));
+  const brief = records.map((record) => ({ ...record, ttl: ONE_SHOT_TTL_SECONDS, flush: false }));
+  return { answers: brief.filter(isAsked), additionals: brief.filter((it) => !isAsked(it) && it.type !== 'PTR') };
 }
 
 /** The announcements among the records of a packet, which anyone on the network may have sent. */

@@ -6,13 +6,16 @@ import { messageOf } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
 import { backoffMs } from '../../base/retry/backoff.js';
 import type { Cancel, Timers } from '../../base/time.js';
-import { type Announcement, announcementsIn, recordsOf, SERVICE } from './announcements.js';
+import { type Announcement, announcementsIn, oneShotReply, recordsOf, SERVICE } from './announcements.js';
 
 /** The delay before the second announcement. It doubles each time, up to the maximum. */
 const ANNOUNCE_MS = 1_000;
 const ANNOUNCE_MS_MAX = 60_000;
 /** RFC 6762 allows one multicast of a record in a second. */
 const ANSWER_MS_MIN = 1_000;
+const MDNS_PORT = 5353;
+/** The most one-shot queries that are answered in a second. Their source address may be forged. */
+const ONE_SHOTS_MAX = 20;
 
 export interface BeaconParts {
   readonly own: () => Announcement;
@@ -31,6 +34,8 @@ export class Beacon {
   /** Set for a second after each announcement. */
   #cancelPause: Cancel | null = null;
   #isAsked = false;
+  #oneShots = 0;
+  #cancelCount: Cancel | null = null;
 
   constructor({ address, cidr }: NetworkInterfaceInfoIPv4, parts: BeaconParts) {
     this.#host = address;
@@ -45,10 +50,15 @@ export class Beacon {
       if ('syscall' in error) this.#note(error);
     });
     this.#socket.on('ready', () => this.#round(ANNOUNCE_MS));
-    this.#socket.on('query', ({ questions = [] }, from) => {
+    this.#socket.on('query', ({ id, questions = [] }, from) => {
       if (!subnet.check(from.address)) return;
-      const names = recordsOf(parts.own(), address).map(({ name }) => name);
-      if (questions.some(({ name }) => names.includes(name.toLowerCase()))) this.#announce();
+      const records = recordsOf(parts.own(), address);
+      const asked = questions.filter(({ name }) => records.some((record) => record.name === name.toLowerCase()));
+      if (asked.length === 0) return;
+      if (from.port === MDNS_PORT) return this.#announce();
+      // Sending to port 0 throws. A failure to reach one resolver says nothing about the socket.
+      if (from.port === 0 || !this.#mayAnswerOneShot()) return;
+      this.#socket.respond({ id, questions: asked, ...oneShotReply(records, asked) }, from, () => undefined);
     });
     this.#socket.on('response', ({ answers = [], additionals = [] }, from) => {
       if (!subnet.check(from.address)) return;
@@ -62,6 +72,7 @@ export class Beacon {
   close(): void {
     this.#cancelRound?.();
     this.#cancelPause?.();
+    this.#cancelCount?.();
     this.#socket.destroy();
   }
 
@@ -80,6 +91,14 @@ export class Beacon {
       this.#cancelPause = null;
       if (this.#isAsked) this.#announce();
     });
+  }
+
+  #mayAnswerOneShot(): boolean {
+    if (this.#oneShots === 0)
+      this.#cancelCount = this.#parts.timers.after(ANSWER_MS_MIN, () => {
+        this.#oneShots = 0;
+      });
+    return ++this.#oneShots <= ONE_SHOTS_MAX;
   }
 
   #note(error: Error | null | undefined): void {

@@ -5,6 +5,7 @@ import { hasNetworks, Machine } from './network.js';
 /* Discovery between real processes on separate machines. No replica has a peer, so every link comes from discovery. */
 
 const PATIENCE = { timeout: 90_000, interval: 300 };
+const ONE_SHOT = fileURLToPath(new URL('one-shot.mjs', import.meta.url));
 const STRANGER = fileURLToPath(new URL('stranger.mjs', import.meta.url));
 
 async function network(...ids) {
@@ -136,4 +137,23 @@ test.runIf(hasNetworks)('two programs on one machine find each other, and exit w
     console.log((await b.session().get('order/1')).value);
     await Promise.all([a.close(), b.close()]);`;
   expect(await hub.run('node --input-type=module -e "$PROGRAM"', { PROGRAM: program })).toBe('tea');
+});
+
+test.runIf(hasNetworks)('a one-shot query finds the type of service, and then the replica', async () => {
+  const { hub, add } = await network('a');
+  await (await add('a', '10.2.0.1/24')).start();
+  hub.configure('ip route add 224.0.0.0/4 dev lan');
+  const ask = async (name) => JSON.parse(await hub.run(`exec node '${ONE_SHOT}' ${name}`));
+
+  const name = '_services._dns-sd._udp.local';
+  expect(await ask(name)).toMatchObject({
+    id: 77,
+    questions: [{ name }],
+    answers: [{ data: '_barista._tcp.local', ttl: 10 }],
+  });
+  expect((await ask('_barista._tcp.local')).additionals).toMatchObject([
+    { data: { port: 7070 }, flush: false },
+    { type: 'TXT' },
+    { data: '10.2.0.1' },
+  ]);
 });

@@ -33,7 +33,8 @@ export async function groupView(probes: readonly Probe[]): Promise<GroupView | n
   if (latest == null) return null;
   const states = new Map(responding.map(({ probe, state }) => [formatAddress(probe.address), state]));
   const stateAt = async (address: Address): Promise<GroupStatus> =>
-    states.get(formatAddress(address)) ?? Promise.reject();
+    states.get(formatAddress(address)) ??
+    Promise.reject(probes.find((probe) => formatAddress(probe.address) === formatAddress(address))?.error);
   const addresses = responding.map(({ probe }) => probe.address);
   const state = responding.length > 0 ? latest : { ...latest, leader: null, progress: [] };
   const report = await new MemberFinder(addresses, stateAt).report(state);

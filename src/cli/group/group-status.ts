@@ -30,7 +30,15 @@ interface MemberReport extends GroupMember {
 }
 
 /** `lost`: the replica is running, but no longer has this member's data. */
-type Trouble = 'revoked' | 'no answer' | 'lost' | 'disk fails' | 'copying' | 'disk is slow' | 'far behind';
+type Trouble =
+  | 'revoked'
+  | 'certificate rejected'
+  | 'no answer'
+  | 'lost'
+  | 'disk fails'
+  | 'copying'
+  | 'disk is slow'
+  | 'far behind';
 
 interface GroupSummary {
   readonly members: readonly MemberReport[];
@@ -138,7 +146,9 @@ export function summaryOf(report: GroupReport): GroupSummary {
     const isLeader = member.number === leader;
     const holds = known?.index ?? own?.last ?? null;
     const behind = holds === null || isLeader ? null : Math.max(last - holds, 0);
-    const trouble = isReportedRevoked(report, member.number) ? 'revoked' : troubleOf(own, state.id, behind);
+    const found =
+      report.rejections?.has(member.number) === true ? 'certificate rejected' : troubleOf(own, state.id, behind);
+    const trouble = isReportedRevoked(report, member.number) ? 'revoked' : found;
     return {
       ...member,
       address: report.elsewhere?.get(member.number) ?? member.address,
@@ -167,7 +177,7 @@ export function summaryOf(report: GroupReport): GroupSummary {
       ...noticeOfLeader(report, members, waitsFor),
       ...members.flatMap((member) => noticesOfConfiguration(report, member)),
       ...members.flatMap((member) =>
-        answers.get(member.number)?.fencedBy === undefined ? noticeOf(member, state) : [],
+        answers.get(member.number)?.fencedBy === undefined ? noticeOf(member, report) : [],
       ),
       ...members.flatMap((member) => noticeOfUnaware(report, members, member)),
       ...postgresNotices(report),
@@ -190,6 +200,8 @@ function noticeOfLeader(
   waitsFor: readonly string[],
 ): readonly string[] {
   if (leader !== null) return [];
+  if (members.some(({ trouble }) => trouble === 'certificate rejected'))
+    return ['no leader is known: correct the rejected certificates first'];
   const counted = members.filter(({ part }) => part !== 'learner').length;
   if (waitsFor.length < counted / 2) return ['there is no leader: an election usually takes a second or two'];
   const [best] = members
@@ -250,8 +262,8 @@ function noticeOfUnaware(
 
 /** Returns advice for an unhealthy member. Replacing it requires a leader. */
 function noticeOf(
-  { replica, address, part, isLeader, trouble, behind, silentMs, copying }: MemberReport,
-  { leader, isQuiet }: GroupStatus,
+  { number, replica, address, part, isLeader, trouble, behind, silentMs, copying }: MemberReport,
+  { state: { leader, isQuiet }, rejections }: GroupReport,
 ): readonly string[] {
   const hasLeader = leader !== null;
   const since = silentMs === null ? '' : `, last seen ${Math.round(silentMs / 1_000)} s ago`;
@@ -266,6 +278,10 @@ function noticeOf(
     case 'revoked':
       return [
         `${replica} is revoked, and counts as a failed member${hasLeader ? `: barista group remove ${replica}, then barista group add HOST:PORT for a replica with a new ID` : ''}`,
+      ];
+    case 'certificate rejected':
+      return [
+        `${replica} cannot be asked, because a certificate was rejected: ${rejections?.get(number)} If that is the file of this command, use a user's certificate`,
       ];
     case 'no answer':
       // The heartbeats of a quiet group are too rare to tell a dead member from a blocked port.

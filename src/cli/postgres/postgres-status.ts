@@ -84,7 +84,9 @@ export function postgresNotices(report: GroupReport): readonly string[] {
 function noticeOfLostQuorum(report: GroupReport): readonly string[] {
   const peers = postgresPeersOf(report);
   const voters = report.state.members.filter(({ part }) => part === 'voter');
-  const absent = voters.filter(({ number }) => report.answers.get(number)?.id !== report.state.id);
+  const absent = voters.filter(
+    ({ number }) => report.answers.get(number)?.id !== report.state.id && report.rejections?.has(number) !== true,
+  );
   if (!peers.some(({ hasLeader }) => hasLeader) || 2 * absent.length < voters.length) return [];
   const hasCopy = peers.some(({ postgres }) => postgres.hasData !== false && postgres.isForeign !== true);
   return absent.map(({ replica, number }) => {

@@ -10,6 +10,8 @@ export interface GroupReport {
   readonly answers: ReadonlyMap<number, GroupStatus>;
   /** By number, the address of each member that responded at an address other than the one in `state`. */
   readonly elsewhere?: ReadonlyMap<number, Address>;
+  /** By number, why the TLS handshake with a member was rejected. Such a member is running. */
+  readonly rejections?: ReadonlyMap<number, string>;
   /** The addresses at which members of a different group with the same name responded. */
   readonly foreign?: readonly Address[];
   /** The addresses of replicas whose group was replaced by a restore. A replica is not fenced if the caller may not fence it. */

@@ -1,4 +1,5 @@
 import { type Address, formatAddress } from '../../base/address.js';
+import { BaristaError } from '../../base/errors.js';
 import type { GroupMember, GroupStatus } from '../../group/host/calls.js';
 import { successorAmong } from './fencing.js';
 import type { GroupReport } from './group-report.js';
@@ -59,24 +60,30 @@ export class MemberFinder {
     const answers = new Map<number, GroupStatus>();
     const elsewhere = new Map<number, Address>();
     const seen = new Map<string, Found>();
-    const stateAt = async (address: Address): Promise<GroupStatus | null> => {
-      const own = await this.#stateAt(address).catch(() => null);
+    const rejections = new Map<number, string>();
+    const stateAt = async (address: Address, member?: number): Promise<GroupStatus | null> => {
+      const own = await this.#stateAt(address).catch((thrown) => {
+        if (member !== undefined && thrown instanceof BaristaError && thrown.code === 'ERR_TLS')
+          rejections.set(member, thrown.message);
+        return null;
+      });
       if (own !== null) seen.set(formatAddress(address), { address, own });
       return own;
     };
     const ask = async (member: GroupMember): Promise<void> => {
       if (revoked.includes(member.number)) return;
       const given = this.#firstOf(this.#given, member, state.id);
-      const own = await stateAt(member.address);
+      const own = await stateAt(member.address, member.number);
       const isThere = own?.id === state.id && own.number === member.number;
       const found = isThere ? null : await given;
       if (found !== null) {
         answers.set(member.number, found.own);
+        rejections.delete(member.number);
         elsewhere.set(member.number, found.address);
       } else if (own !== null && (isThere || !isMemberOf(own, state))) answers.set(member.number, own);
     };
-    await Promise.all([...state.members.map(ask), ...this.#given.map(stateAt)]);
-    return { state, answers, elsewhere, ...otherGroups(state, [...seen.values()]) };
+    await Promise.all([...state.members.map(ask), ...this.#given.map((address) => stateAt(address))]);
+    return { state, answers, elsewhere, rejections, ...otherGroups(state, [...seen.values()]) };
   }
 
   #firstOf(addresses: readonly Address[], { number }: GroupMember, id: string | null): Promise<Found | null> {

@@ -19,7 +19,7 @@ export function asFormerMember(status: GroupStatus): GroupStatus {
 }
 
 /** Plans a rescue from one member. Throws if the group needs none, or if another member is more up to date. */
-export function rescuePlan(own: GroupStatus, { state, answers }: GroupReport): RescuePlan {
+export function rescuePlan(own: GroupStatus, { state, answers, rejections }: GroupReport): RescuePlan {
   const { group, id, number, members } = own;
   const refuse = (message: string, advice: string): never => {
     throw new BaristaError('ERR_GROUP', message, { advice: `Nothing was changed. ${advice}` });
@@ -33,6 +33,9 @@ export function rescuePlan(own: GroupStatus, { state, answers }: GroupReport): R
   if (state.leader !== null || present.filter(({ part }) => part !== 'learner').length > counted.length / 2) {
     return refuse(`group ${group} has a quorum and does not need a rescue`, 'See barista group status.');
   }
+  const [rejection] = rejections?.values() ?? [];
+  if (rejection !== undefined)
+    return refuse(`a running member cannot be asked: ${rejection}`, 'Correct the certificate, or stop that member.');
   const last = endOf(own);
   const better = present.find(({ number: other, part }) => {
     const state = answers.get(other);

@@ -102,6 +102,12 @@ export interface ClusterView {
   readonly group: GroupView | null;
   readonly user: UserView | null;
   readonly hasHub: boolean;
+  /** The rows of `barista fleet`; empty if no given replica has them. */
+  readonly fleet: readonly {
+    readonly id: string;
+    readonly cells: readonly string[];
+    readonly notices: readonly string[];
+  }[];
 }
 
 /** The store keeps bytes, so the kind is inferred from them. `text` is hexadecimal for `bytes`. */

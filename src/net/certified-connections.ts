@@ -4,7 +4,8 @@ import { type Log, SILENT_LOG } from '../base/log.js';
 import { chainOfPeer, firstExpiry, issuersOf } from './tls/chain.js';
 import type { CredentialFiles } from './tls/credential-files.js';
 import type { Credentials } from './tls/credentials.js';
-import { EXPIRY_WARNING_MS, replicaIn } from './tls/peer-certificates.js';
+import { EXPIRY_WARNING_MS } from './tls/expiry.js';
+import { replicaIn } from './tls/peer-certificates.js';
 import { holderOf } from './tls/subject.js';
 import { renewalOf } from './tls/trust.js';
 
@@ -13,6 +14,8 @@ const CHECK_MS = 1_000;
 
 interface Peer {
   readonly shown: X509Certificate;
+  /** See `ReplicaKeys.use`. */
+  readonly renewUse: () => boolean;
   /** The credentials that this side presented. */
   readonly presented: Credentials;
   /** The credentials with which the certificate was last verified. */
@@ -22,7 +25,7 @@ interface Peer {
 }
 
 /**
- * Closes a connection when its peer's certificate expires, or its CA is no longer trusted. TLS checks that only in the
+ * Closes a connection when its peer's certificate expires or is revoked, or its CA is no longer trusted. TLS checks that only in the
  * handshake. The peer reconnects, and then learns the reason or presents its new certificate.
  */
 export class CertifiedConnections {
@@ -38,21 +41,37 @@ export class CertifiedConnections {
 
   /** Tracks a connection whose handshake verified `shown` with `credentials`. */
   add(socket: Socket, shown: X509Certificate, credentials: Credentials): void {
-    this.#peers.set(socket, { shown, credentials, presented: credentials });
+    const { keys } = this.#files;
+    keys.watchers.add(this.#closeRevoked);
+    this.#peers.set(socket, { shown, renewUse: keys.use(shown, credentials.own), credentials, presented: credentials });
     this.#files.peers.accepted(shown);
     this.#timer ??= setInterval(() => this.#check(), CHECK_MS).unref();
     socket.once('close', () => {
       this.#peers.delete(socket);
       if (this.#peers.size > 0) return;
+      keys.watchers.delete(this.#closeRevoked);
       clearInterval(this.#timer);
       this.#timer = undefined;
     });
   }
 
+  readonly #closeRevoked = (): void => {
+    const { own } = this.#files.current();
+    for (const [socket, { shown }] of this.#peers) {
+      const refusal = this.#files.keys.refusalOf(shown, own);
+      if (refusal === null) continue;
+      this.#log.warn(
+        { code: 'ERR_TLS', peer: socket.remoteAddress ?? null },
+        `closed a connection: ${refusal.message}`,
+      );
+      socket.destroy();
+    }
+  };
+
   #check(): void {
     const [credentials, now] = [this.#files.current(), Date.now()];
     for (const [socket, peer] of this.#peers) {
-      if (isOutdated(peer, credentials, now)) socket.destroy();
+      if (!peer.renewUse() || isOutdated(peer, credentials, now)) socket.destroy();
       const fault = faultOf(peer, credentials, now);
       if (fault === null) continue;
       const message = `closed a connection: the certificate of ${holderOf(peer.shown)} ${fault}`;

@@ -6,14 +6,19 @@ import { systemCodeOf } from '../base/file-error.js';
 import { type Done, fail, succeed } from '../base/outcome.js';
 import { CertifiedConnections } from './certified-connections.js';
 import { noteHandshake } from './frames.js';
+import { isSameKey } from './tls/chain.js';
 import { CredentialFiles } from './tls/credential-files.js';
 import type { Credentials } from './tls/credentials.js';
+import { fileWarning, PROCESS_WARNINGS, trustWarnings } from './tls/expiry.js';
 import type { ClientTlsOptions } from './tls/options.js';
 import { subjectOf } from './tls/subject.js';
 import { checkServer } from './tls/trust.js';
 
 /** The maximum number of servers whose TLS sessions are cached. */
 const SESSIONS_MAX = 1024;
+
+/** How often a client with an open connection checks whether its certificates end soon, in milliseconds. */
+const EXPIRY_CHECK_MS = 3_600_000;
 
 /** OpenSSL's error codes for data that is not TLS. */
 const NOT_TLS: ReadonlySet<string> = new Set([
@@ -112,10 +117,14 @@ export class SecureDialer {
         if (!(thrown instanceof BaristaError)) throw thrown;
         return end(thrown.told(`cannot connect to ${formatAddress(address)}: ${thrown.message}`));
       }
-      const refusal = this.#admit(socket, certificate as X509Certificate);
+      const refusal =
+        this.#files.keys.refusalOf(certificate as X509Certificate, credentials.own) ??
+        this.#admit(socket, certificate as X509Certificate);
       if (refusal !== null) return end(refusal);
       socket.off('error', onError).off('close', onClose);
       this.#certified.add(socket, certificate as X509Certificate, credentials);
+      // Only a replica has an embargo, and it has its own notices.
+      if (this.#embargo === undefined) this.#watchExpiry(socket, certificate as X509Certificate);
       noteHandshake(socket, performance.now() - begun);
       done(succeed(socket));
     };
@@ -126,6 +135,19 @@ export class SecureDialer {
       if (this.#sessions.size >= SESSIONS_MAX) this.#sessions.clear();
       this.#sessions.set(formatAddress(address), { ticket, certificate });
     });
+  }
+
+  #watchExpiry(socket: TLSSocket, server: X509Certificate): void {
+    const check = (): void => {
+      const [credentials, now] = [this.#files.current(), Date.now()];
+      const { own } = credentials;
+      // A replica admits its own key also after the end of the file.
+      const ofOwn = own === null || isSameKey(own, server) ? null : fileWarning(own, now);
+      PROCESS_WARNINGS.give([...trustWarnings(credentials, now), ofOwn], now);
+    };
+    const timer = setInterval(check, EXPIRY_CHECK_MS).unref();
+    socket.once('close', () => clearInterval(timer));
+    check();
   }
 
   /** Applies the embargo to the name in a certificate, because the caller may know only the address. */

@@ -142,6 +142,8 @@ export class SecureListener {
     const shown = socket.getPeerX509Certificate();
     try {
       const principal = principalOf(socket, shown, credentials, Date.now());
+      const revoked = shown && this.#parts.files?.keys.refusalOf(shown, credentials.own);
+      if (revoked != null) throw revoked;
       if (shown !== undefined) this.#certified?.add(socket, shown, credentials);
       return { socket, principal, refusal: null };
     } catch (thrown) {

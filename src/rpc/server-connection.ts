@@ -35,6 +35,7 @@ import {
 import type { Turns } from '../net/turns.js';
 import { Deltas } from './deltas.js';
 import { applicationException } from './failure-codec.js';
+import { type AnswerFleet, NO_FLEET } from './fleet.js';
 import { type InspectionService, NO_INSPECTIONS } from './inspection.js';
 import { NO_BACKUP_RECORD, type RecordBackup } from './record-backup.js';
 import { METHODS, type Method, type ReplyForm } from './services.js';
@@ -527,9 +528,11 @@ export function servedMethods(
   metrics?: Metrics,
   recordBackup: RecordBackup = NO_BACKUP_RECORD,
   inspections: InspectionService = NO_INSPECTIONS,
+  fleet: AnswerFleet = NO_FLEET,
 ): readonly ServedMethod[] {
   return Object.values(METHODS).map((method) => {
     const { call } = method;
+    if (call === 'fleet') return served(method as Method<unknown, unknown>, fleet as Answer, metrics);
     if (call === 'recordBackup') return served(method as Method<unknown, unknown>, recordBackup as Answer, metrics);
     if (call === 'inspect' || call === 'nextInspection') {
       return served(method as Method<unknown, unknown>, (inspections[call] as Answer).bind(inspections), metrics);

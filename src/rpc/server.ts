@@ -23,6 +23,7 @@ import { type Admitted, type Arrival, SecureListener } from '../net/secure-liste
 import { throttledLog } from '../net/throttled-log.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
 import { Turns } from '../net/turns.js';
+import type { AnswerFleet } from './fleet.js';
 import type { InspectionService } from './inspection.js';
 import type { RecordBackup } from './record-backup.js';
 import { ServerConnection, servedMethods } from './server-connection.js';
@@ -38,6 +39,8 @@ export interface ListenOptions {
   readonly recordBackup?: RecordBackup;
   /** Absent if the server passes on no inspections. */
   readonly inspections?: InspectionService;
+  /** Absent if the server keeps no records of the fleet. */
+  readonly fleet?: AnswerFleet;
   /** The server's certificates; absent: plain TCP without authentication. */
   readonly tls?: CredentialFiles | null;
   /** Overrides for the defaults in limits.ts. */
@@ -85,6 +88,7 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
       options.metrics,
       options.recordBackup,
       options.inspections,
+      options.fleet,
     ),
     onArriving: () => options.service.arriving(),
     frameBytesMax: options.frameBytesMax ?? FRAME_BYTES_MAX,

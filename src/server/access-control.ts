@@ -1,8 +1,10 @@
-import { BaristaError } from '../base/errors.js';
-import { baseIdOf, type ReplicaId } from '../base/ids.js';
+import { BaristaError, messageOf } from '../base/errors.js';
+import { baseIdOf, originOf, type ReplicaId } from '../base/ids.js';
+import { coded, type Notice, noticeFields } from '../base/notice.js';
 import { fail, succeed } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
 import { printable } from '../base/printable.js';
+import { noticesIn } from '../client/status-notices.js';
 import { type GroupCallName, type GroupService, NO_GROUP } from '../group/host/calls.js';
 import type { Access } from '../group/postgres/proxy/tls-acceptor.js';
 import { type Answering, CALL_NAMES, withAnswers } from '../kv/core/messages/calls.js';
@@ -12,6 +14,7 @@ import { SecureDialer } from '../net/secure-dialer.js';
 import { systemTimers } from '../net/system.js';
 import { type Chain, isSameKey } from '../net/tls/chain.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
+import { EXPIRY_WARNING_MS, expiryWarning, userAdvice } from '../net/tls/expiry.js';
 import { chainOf } from './access/certificate-record.js';
 import { DenialLog } from './access/denial-log.js';
 import { type GuardedGroup, guardedGroup } from './access/group-guard.js';
@@ -25,6 +28,9 @@ type Service = Answering<KvOperation, Uint8Array>;
 
 /** The form of the tokens that `barista user` prints. A name that contains a colon might contain a secret. */
 const ISSUED_TOKEN = /^[^:]{1,64}:[\w-]{32}$/;
+
+/** The most users, and the most IDs with two keys, that have a notice. */
+const NAMED_MAX = 8;
 
 /** Permissions that report their changes, so that open connections need not wait for a periodic check. */
 class ObservedPermissions extends PermissionStore {
@@ -61,19 +67,24 @@ export class AccessControl {
     this.#permissions = new ObservedPermissions({ ...parts, authorities: () => certificates.current().signers });
     this.dialer = new SecureDialer(certificates, undefined, (id) => (this.#isCutOff(id) ? revoked(id) : null));
     this.#permissions.listeners.push(() => this.dialer.closeRefused());
-    this.#permissions.listeners.push(() => this.#offerRenewals());
+    this.#permissions.listeners.push(() => this.#applyCertificates());
     certificates.onChange(() => this.#permissions.refreshSoon());
-    this.#offerRenewals();
+    this.#applyCertificates();
   }
 
-  #offerRenewals(): void {
+  #applyCertificates(): void {
     try {
       this.#published = this.#permissions.ownCertificates().flatMap((record) => {
         const chain = chainOf(record);
         return chain === null ? [] : [chain];
       });
+      const replacements = this.#permissions.replacements().flatMap((record) => {
+        const by = chainOf(record)?.[0];
+        return by === undefined ? [] : [{ by, keys: record.replaces ?? [] }];
+      });
+      this.#certificates.keys.replace(replacements);
     } catch {
-      // The storage has failed. The replica keeps the certificate that it has adopted.
+      // The storage has failed. The replica keeps the certificate that it has adopted, and the revocations.
     }
     this.#certificates.offer(this.#published);
   }
@@ -88,8 +99,41 @@ export class AccessControl {
   }
 
   /** The notices about permissions and renewals, for the status. */
-  notices(): readonly string[] {
-    return [this.#permissions.notice(), this.#replacedKeyNotice()].filter((notice) => notice !== null);
+  notices(): readonly Notice[] {
+    const shared = this.#certificates.keys
+      .shared()
+      .filter((id) => !this.isRevoked(id))
+      .slice(0, NAMED_MAX)
+      .map((id) =>
+        printable(
+          `two keys are in use for replica ${id}, so a lost machine or invitation may still be admitted. Run \`barista invite ${id} --replace\`, and give the new file to the right machine`,
+        ),
+      );
+    try {
+      return [
+        ...coded('permissions', this.#permissions.notice()),
+        ...coded('old-key', this.#replacedKeyNotice()),
+        ...coded('two-keys', ...shared),
+        ...coded('user-certificate', ...this.#userWarnings(Date.now())),
+      ];
+    } catch (thrown) {
+      return coded('disk', `the permissions cannot be read: ${messageOf(thrown)}`);
+    }
+  }
+
+  /** Only an admin may learn the names of other users. */
+  visibleTo(principal: Principal, notices: readonly Notice[]): readonly Notice[] {
+    if (principal.kind !== 'user' || this.#permissions.grantsOf(principal)?.admin.length) return notices;
+    return notices.filter(({ code }) => code !== 'user-certificate');
+  }
+
+  #userWarnings(now: number): readonly (string | null)[] {
+    return [...this.#certificates.peers.users]
+      .filter(([, ends]) => Math.abs(ends - now) <= EXPIRY_WARNING_MS)
+      .filter(([name]) => !isEmpty(this.#permissions.grantsOf({ kind: 'user', name }) ?? NO_GRANTS))
+      .sort(([a, aEnds], [b, bEnds]) => aEnds - bEnds || (a < b ? -1 : 1))
+      .slice(0, NAMED_MAX)
+      .map(([name, ends]) => expiryWarning(`user ${printable(name)}`, ends, userAdvice(printable(name)), now));
   }
 
   #replacedKeyNotice(): string | null {
@@ -120,8 +164,15 @@ export class AccessControl {
       status: (done, principal) =>
         service.status((outcome) => {
           if (!outcome.ok || principal?.kind !== 'user') return done(outcome);
+          const { noticeCodes: _, ...status } = outcome.value;
+          const notices = noticeFields(this.visibleTo(principal, noticesIn(outcome.value)));
           done(
-            succeed({ user: principal.name, grants: permissions.grantsOf(principal) ?? NO_GRANTS, ...outcome.value }),
+            succeed({
+              user: principal.name,
+              grants: permissions.grantsOf(principal) ?? NO_GRANTS,
+              ...status,
+              ...notices,
+            }),
           );
         }, principal),
     });
@@ -145,6 +196,27 @@ export class AccessControl {
     return this.#logged(principal, 'recordBackup', this.#refusalOf(principal, 'exportBatch', 'back up'));
   }
 
+  /** Returns why a caller may not list the fleet, or null. A replica that gets no records may not ask for them either. */
+  refusalOfFleet(principal: Principal): BaristaError | null {
+    if (principal.kind === 'replica' && !this.#permissions.isRestricted(principal.id as ReplicaId)) return null;
+    return this.#logged(principal, 'fleet', this.#refusalOf(principal, 'status', 'list the fleet of'));
+  }
+
+  /** True if a peer is believed about the replica `other`, or for null about all. While the storage fails, none is. */
+  speaksFor(peer: ReplicaId, other: ReplicaId | null): boolean {
+    try {
+      const restrictions = this.#permissions.restrictionsOf(peer);
+      return restrictions === null || (other !== null && restrictions.isTrustedFor(originOf(other, 1)));
+    } catch {
+      return false;
+    }
+  }
+
+  /** True if this replica may not write every key. */
+  isRestricted(): boolean {
+    return this.#permissions.own() !== null;
+  }
+
   /** Returns why a caller may not inspect a peer, or null. It takes the same permission as comparing this replica. */
   refusalToInspect(principal: Principal): BaristaError | null {
     return this.#logged(principal, 'inspect', this.#refusalOf(principal, 'digest', 'inspect the peers of'));
@@ -165,7 +237,7 @@ export class AccessControl {
   }
 
   /** The refusal of a call that takes the permissions of `like`, and that no other replica may make. */
-  #refusalOf(principal: Principal, like: 'exportBatch' | 'digest', action: string): BaristaError | null {
+  #refusalOf(principal: Principal, like: 'exportBatch' | 'digest' | 'status', action: string): BaristaError | null {
     if (principal.kind === 'anybody') return null;
     if (principal.kind === 'nobody') return unknownCaller();
     if (principal.kind === 'user') return refusalOfUser(needsOf(like, undefined), principal, this.#permissions);

@@ -1,7 +1,9 @@
 import { BaristaError } from '../base/errors.js';
 import { baseIdOf, type ReplicaId } from '../base/ids.js';
 import type { Log } from '../base/log.js';
+import type { Notice } from '../base/notice.js';
 import { CredentialFiles } from '../net/tls/credential-files.js';
+import { DailyWarnings } from '../net/tls/expiry.js';
 import { optionsOfReplica } from '../net/tls/folder.js';
 import type { TlsOptions } from '../net/tls/options.js';
 import { holderOf, subjectOf } from '../net/tls/subject.js';
@@ -79,4 +81,18 @@ export class CertificateWatch {
     const remedy = days === 0 ? 'Replace its file, such as by one from barista invite' : 'Run barista certs renew';
     this.#log.warn({}, `${message}. ${remedy}; that needs no restart`);
   }
+}
+
+/** Logs the notices about the certificates of users, CAs and other ports, and about keys, once a day. */
+export function logCertificateNotices(notices: () => readonly Notice[], log: Log): { close(): void } {
+  const warnings = new DailyWarnings((text) => log.warn({}, text));
+  // Permissions have their own audit lines.
+  const check = (): void =>
+    warnings.give(
+      notices().map(({ code, text }) => (code === 'permissions' ? null : text)),
+      Date.now(),
+    );
+  const timer = setInterval(check, CHECK_MS).unref();
+  check();
+  return { close: () => clearInterval(timer) };
 }

@@ -24,6 +24,8 @@ export interface Environment {
   readonly steady: () => number;
   readonly timers: Timers;
   readonly random: Random;
+  /** True if an operator can ask for the fleet. Elsewhere its records would only add pulls. */
+  readonly hasOperator?: true;
   openData(options: DataOptions, log: Log, metrics?: Metrics): Promise<Data>;
   /** Returns the files that hold the content of attachments. */
   openFiles(options: DataOptions): Files;
@@ -36,6 +38,7 @@ export const SYSTEM: Environment = {
   steady: monotonicMs,
   timers: systemTimers,
   random: { below: (limit) => randomInt(limit) },
+  hasOperator: true,
   openData,
   openFiles: ({ dataDir }) => (dataDir === null ? new MemoryFiles() : new DiskFiles(dataDir)),
   connect: (options) => new ReplicaConnection(options),

@@ -2,6 +2,7 @@ import { checkId } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import type { Origin } from '../base/ids.js';
 import type { Done } from '../base/outcome.js';
+import { succeed } from '../base/outcome.js';
 import type { RunningBaristaSql } from '../gateways/barista-sql/start.js';
 import { type GroupService, NO_GROUP } from '../group/host/calls.js';
 import type { RunningPostgres } from '../group/postgres/postgres.js';
@@ -12,16 +13,17 @@ import type { Driver } from '../kv/driver/driver.js';
 import { linkCalls } from '../kv/driver/served.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import type { CallListener } from '../net/call-listener.js';
+import type { FleetMember } from '../rpc/fleet.js';
 import type { Listener } from '../rpc/server.js';
 import { withoutReserved } from './access/reserved.js';
 import { Assembly } from './assembly/assembly.js';
 import { openGroupPorts, openMember } from './assembly/group.js';
 import { listen, openLinks } from './assembly/network.js';
 import type { ReplicaOptions } from './assembly/options.js';
-import { type Access, accessOf, connectionFaultOf, statusOf } from './assembly/status.js';
+import { type Access, accessOf, connectionFaultOf, noticesOfAccess, statusOf } from './assembly/status.js';
 import { openStore, type Store } from './assembly/store.js';
 import type { AttachmentService } from './attachments/service.js';
-import { CertificateWatch } from './certificates.js';
+import { CertificateWatch, logCertificateNotices } from './certificates.js';
 import { type Environment, SYSTEM } from './environment.js';
 import type { Web } from './web/web.js';
 
@@ -50,6 +52,7 @@ export interface RunningReplica {
   readonly uplink: Uplink | null;
   origin(): Origin;
   status(done: Done<Status>): void;
+  fleet(done: Done<readonly FleetMember[]>): void;
   access(): Access;
   /** Why no client could connect now; null if clients can. */
   connectionFault(): string | null;
@@ -102,8 +105,12 @@ async function openParts(assembly: Assembly): Promise<RunningReplica> {
   if (options.web !== undefined) await (await openWeb(assembly, store, service)).listen(options.web);
   if (options.hub !== undefined) {
     const { connectToHub } = await import('../hub/site/connect.js');
-    opened.uplink = assembly.add(connectToHub(options.hub, { driver, certificates, log: options.log }));
+    const { uplink, link } = connectToHub(options.hub, { driver, certificates, log: options.log });
+    opened.uplink = assembly.add(uplink);
+    opened.hubCertificatesEnd = () => link.certificatesEnd();
   }
+  if ((certificates ?? options.web?.tls ?? options.postgres?.tls ?? options.hub) !== undefined)
+    assembly.add(logCertificateNotices(() => noticesOfAccess(store, opened), options.log));
   return {
     driver,
     service,
@@ -121,6 +128,7 @@ async function openParts(assembly: Assembly): Promise<RunningReplica> {
     uplink: opened.uplink ?? null,
     origin: store.origin,
     status: (done) => statusOf(store, opened, done),
+    fleet: (done) => (opened.fleet === undefined ? done(succeed([])) : opened.fleet.table(done)),
     access: () => accessOf(store, opened),
     connectionFault: () => connectionFaultOf(store, opened),
     backupAgeMs: () => store.lastBackup.ageMs(environment.clock.now()),

@@ -1,20 +1,11 @@
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { execa } from 'execa';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { hasChromium, launchChromium } from '../support/browser.js';
+import { installPacked } from './packed.js';
 
 /* The contents of the packed file. package.long.test.ts installs it with npm and type-checks programs against it. */
 
@@ -29,17 +20,7 @@ let shipped: string[];
 
 beforeAll(async () => {
   project = mkdtempSync(join(tmpdir(), 'barista-packed-'));
-  installed = join(project, 'node_modules/barista');
-  mkdirSync(installed, { recursive: true });
-  await execa(process.execPath, ['scripts/package-files.mjs'], { cwd: ROOT });
-  const pack = ['pack', '--ignore-scripts', '--offline', '--silent', '--pack-destination', project];
-  const { stdout: tarball } = await execa('npm', pack, { cwd: ROOT });
-  await execa('tar', ['-xzf', join(project, tarball), '--strip-components=1', '-C', installed]);
-  for (const name of Object.keys(manifest.dependencies)) {
-    const link = join(project, 'node_modules', name);
-    mkdirSync(dirname(link), { recursive: true });
-    symlinkSync(join(ROOT, 'node_modules', name), link);
-  }
+  installed = await installPacked(project);
   shipped = readdirSync(join(installed, 'dist'), { recursive: true, encoding: 'utf8' })
     .map((name) => join('dist', name))
     .filter((file) => statSync(join(installed, file)).isFile());

@@ -53,7 +53,8 @@ renew does not cover users. It prints one line per replica:
 
 Exit status:
   0  success
-  1  renew: the replica is unreachable, or a member needs a new file
+  1  renew: the replica is unreachable, a member needs a new file or a link,
+     or with --wait, a member has not adopted its certificate
   2  invalid option, or a file already exists
 
 Examples:

@@ -15,9 +15,10 @@ who has it can act as the replica. An existing file is never overwritten.
 On the new machine, run:
   barista server --join FILE --data-dir DIR
 
-Invite an ID again if its certificate has expired, or its file is lost. Renewals
-then apply only to the new file. The old one stays valid until it expires, so
-revoke a stolen replica with \`barista limit\`, and invite another ID.
+If a file or a machine is lost or stolen, invite its ID again with --replace.
+Each replica that learns of it then refuses the earlier keys of that ID, and
+closes their connections. Without --replace they are admitted until their
+certificates expire, but only the new file is renewed.
 ${SILENT_HELP}
 Examples:
   barista invite till-7 --authority certs --at depot.example.com:7070 \\
@@ -38,6 +39,7 @@ export function addInviteCommand(program: Command, run: Run): void {
         .argParser(peer)
         .default([], 'the replicas of --at'),
     )
+    .option('--replace', 'revoke the earlier keys of this ID')
     .addOption(daysOption())
     .addHelpText('after', HELP);
   onAction(invite, 'each', run, ([replica = ''], options) => {
@@ -51,6 +53,7 @@ export function addInviteCommand(program: Command, run: Run): void {
       authority: requiredAuthority(options, 'certificates'),
       prefixes: (options['to'] as readonly string[] | undefined) ?? null,
       peers: options['peer'] as readonly Peer[],
+      replaces: options['replace'] === true,
       days: options['days'] as number,
     });
   });

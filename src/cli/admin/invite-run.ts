@@ -1,22 +1,30 @@
 import type { X509Certificate } from 'node:crypto';
 import { accessSync, constants, lstatSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { formatAddress } from '../../base/address.js';
-import { BaristaError, messageOf } from '../../base/errors.js';
+import { type Address, formatAddress } from '../../base/address.js';
+import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
 import { newFileError, systemCodeOf } from '../../base/file-error.js';
 import { baseIdOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { printable } from '../../base/printable.js';
+import { askFleet } from '../../client/ask-fleet.js';
 import { flushName } from '../../disk/node/flush-output.js';
 import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import { isLoopback } from '../../net/compression.js';
 import { type Authority, authorityIn, endOf } from '../../net/tls/authority.js';
 import { loadCredentials } from '../../net/tls/credentials.js';
+import { timeText } from '../../net/tls/expiry.js';
 import { BEGINS_EARLIER_MS, issue } from '../../net/tls/issue.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
-import { timeText } from '../../net/tls/signer.js';
+import { hashOfKey } from '../../net/tls/replica-keys.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
-import { issuedCertificates, ofNewestKey, publish, saveIssued } from '../../server/access/issued-certificates.js';
+import {
+  issuedCertificates,
+  ofNewestKey,
+  publish,
+  replacementRecords,
+  saveIssued,
+} from '../../server/access/issued-certificates.js';
 import {
   clusterOf,
   credentialsOf,
@@ -28,11 +36,11 @@ import { describeGrants, isEmpty, keyOf, partsOfValue, readRecord } from '../../
 import { barista } from '../../server/greeting.js';
 import { type Invitation, invitationText } from '../../server/invitation/file.js';
 import type { ClientRequest } from '../kv/client-request.js';
-import { withReplica } from '../kv/connections.js';
+import { withAny, withReplica } from '../kv/connections.js';
 import type { Peer } from '../option-values.js';
 import { printMessage } from '../print-message.js';
 import { shellWord } from './certs-run.js';
-import { statusForAuthority } from './known-replicas.js';
+import { membersOutsideStore, statusForAuthority } from './known-replicas.js';
 
 export interface InviteTask {
   readonly kind: 'invite';
@@ -45,6 +53,8 @@ export interface InviteTask {
   /** Empty: the replicas that the command connects to. */
   readonly peers: readonly Peer[];
   readonly days: number;
+  /** True to revoke the earlier keys of the ID. */
+  readonly replaces: boolean;
 }
 
 export async function handleInvite(request: ClientRequest, task: InviteTask): Promise<number> {
@@ -56,6 +66,7 @@ export async function handleInvite(request: ClientRequest, task: InviteTask): Pr
   const invited = { settings: { id: task.replica, ...shared, history }, peers: peersOf(request, statuses, task) };
   const tls = credentialsOf(task, request.tls) as ClientTlsOptions;
   warnIfUnlinked(statuses, task.replica as ReplicaId);
+  if (task.replaces) await warnOfUnenforced(request, task, statuses[0] as Status & { readonly at: Address });
   return withReplica({ ...request, at: request.at.slice(0, 1), tls }, (replica) =>
     invite(replica, { ...request, tls }, task, authority, invited),
   );
@@ -71,7 +82,8 @@ async function invite(
   const { replica: id, out } = task;
   const earlier = (await issuedCertificates(task.authority, authority, replica, timeoutMs)).get(id) ?? [];
   // The restriction comes first, so that the file is never valid without it.
-  const records = await restrict(replica, timeoutMs, task, tls);
+  const restrictions = await restrict(replica, timeoutMs, task, tls);
+  const records = new Map([...restrictions, ...(await replacementRecords(authority, replica, timeoutMs))]);
   const holder = { kind: 'replica', name: id } as const;
   const { certificate, key } = issue(
     clusterOf(authority),
@@ -94,12 +106,20 @@ async function invite(
     rmSync(out, { force: true });
     throw thrown;
   }
-  await publish(replica, timeoutMs, authority, id, certificate).catch((thrown) => {
+  const replaced = task.replaces ? [...new Set(earlier.map(hashOfKey))] : undefined;
+  await publish(replica, timeoutMs, authority, id, certificate, replaced).catch((thrown) => {
+    if (task.replaces) {
+      rmSync(out, { force: true });
+      throw toBaristaError(thrown).advised('The earlier keys may still be admitted. Run the command again.');
+    }
     printMessage(`only ${task.authority} has the new certificate, so renew it from there: ${messageOf(thrown)}`);
   });
-  if (earlier.length > 0) {
+  if (task.replaces) {
+    const doubt = earlier.length > 0 ? '' : '. This CA has no record of any, so check the ID';
+    printMessage(`revoked the earlier keys of replica ${id}, at each replica as soon as it syncs${doubt}`);
+  } else if (earlier.length > 0) {
     printMessage(
-      `replica ${id} already had a certificate. That stays valid until it expires, but is no longer renewed`,
+      `replica ${id} already had a certificate. That stays valid until it expires, but is no longer renewed. --replace revokes it`,
     );
   }
   printMessage(`created ${out} for replica ${id}, valid until ${timeText(Date.parse(certificate.validTo))}`);
@@ -150,6 +170,32 @@ function peersOf({ at }: ClientRequest, statuses: readonly Status[], task: Invit
     );
   }
   return peers;
+}
+
+/** Names the members at which a revocation will have no effect. Throws if the asked replica is one of them. */
+async function warnOfUnenforced(
+  request: ClientRequest,
+  task: InviteTask,
+  status: Status & { readonly at: Address },
+): Promise<void> {
+  await withAny({ ...request, at: [status.at], tls: credentialsOf(task, request.tls, 'replica') }, async (replica) => {
+    const members = await askFleet(replica, request.timeoutMs).catch((thrown) => {
+      const error = toBaristaError(thrown);
+      if (error.code !== 'ERR_UNKNOWN_METHOD') throw error;
+      const advice = 'Nothing was changed. Upgrade it, or revoke the ID with `barista limit` and invite another.';
+      throw error.told(`replica ${replicaIdOf(status.origin)} runs a release that cannot revoke a key`).advised(advice);
+    });
+    const old = members.filter(
+      ({ id, release, state }) => release === null && state !== 'revoked' && id !== task.replica,
+    );
+    if (old.length === 0) return;
+    printMessage(
+      `these replicas may run release 0.5.0 or earlier, which admits a revoked key: ${old.map(({ id }) => id).join(', ')}`,
+    );
+  });
+  for (const { id, link } of await membersOutsideStore(request, task, status)) {
+    if (id !== task.replica) printMessage(`replica ${id} admits the earlier keys until you link it: ${link}`);
+  }
 }
 
 /** A status does not list unlinked peers. But a retired replica keeps its link until an operator removes that. */

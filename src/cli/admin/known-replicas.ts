@@ -1,7 +1,11 @@
 import type { Address } from '../../base/address.js';
+import { formatAddress } from '../../base/address.js';
+import { toBaristaError } from '../../base/errors.js';
 import { baseIdOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';
 import { printable } from '../../base/printable.js';
+import { isUnreachable } from '../../base/retry/failures.js';
+import { askGroup } from '../../client/group/group-admin.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { credentialsOf } from '../../server/access/manage-permissions.js';
@@ -34,6 +38,36 @@ export async function statusForAuthority(
     found.push({ at, ...(await promised<Status>((done) => replica.status(request.timeoutMs, done))) });
   });
   return found[0] as Status & { readonly at: Address };
+}
+
+/** The members of the group, and the replicas of `--at`, that no signed record reaches, each with the command that links it. */
+export async function membersOutsideStore(
+  request: ClientRequest,
+  task: { readonly authority: string },
+  status: Status & { readonly at: Address },
+): Promise<readonly { readonly id: string; readonly link: string }[]> {
+  const named = new Map<string, Address>();
+  await withAny({ ...request, at: [status.at], tls: credentialsOf(task, request.tls, 'replica') }, async (replica) => {
+    const group = await askGroup(replica, 'groupState', undefined, request.timeoutMs).catch((thrown) => {
+      if (isUnreachable(toBaristaError(thrown).code)) throw thrown;
+      return null;
+    });
+    for (const member of group?.members ?? []) named.set(member.replica, member.address);
+  });
+  const ask = async (at: Address): Promise<void> => {
+    const other = await statusForAuthority({ ...request, at: [at] }, task).catch(() => null);
+    if (other !== null) named.set(baseIdOf(replicaIdOf(other.origin)), at);
+  };
+  await Promise.all(request.at.filter((at) => at !== status.at).map(ask));
+
+  const origins = [status.origin, ...status.seen.sorted().map(([origin]) => origin)].filter(
+    (it) => !status.retired.includes(it),
+  );
+  for (const id of [...origins.map(replicaIdOf), ...status.links.map(({ peer }) => peer)]) named.delete(baseIdOf(id));
+  return Array.from(named, ([id, at]) => ({
+    id,
+    link: `barista link ${id}=${formatAddress(at)} --at ${formatAddress(status.at)}`,
+  }));
 }
 
 export function isKnown({ ids }: KnownReplicas, id: string): boolean {

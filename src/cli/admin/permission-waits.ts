@@ -20,7 +20,6 @@ export async function awaitChange(
   { timeoutMs, waitMs }: { readonly timeoutMs: number; readonly waitMs: number },
   stamp: AcceptStamp,
   revoked: ReadonlySet<string>,
-  advice = 'The change is made, and takes effect at each when it arrives. Until then they apply the old permissions.',
 ): Promise<void> {
   const endsAt = performance.now() + waitMs;
   for (let holders = 1; ; ) {
@@ -31,6 +30,8 @@ export async function awaitChange(
     if (lacking.length === 0) return;
     if (performance.now() >= endsAt) {
       const message = printable(`these replicas have not confirmed the change: ${lacking.join(', ')}`);
+      const advice =
+        'The change is made, and takes effect at each when it arrives. Until then they apply the old permissions.';
       throw new BaristaError('ERR_TIMEOUT', message, { advice });
     }
     holders = state.holders.length + 1;

@@ -1,5 +1,4 @@
 import type { X509Certificate } from 'node:crypto';
-import type { Address } from '../../base/address.js';
 import { messageOf, toBaristaError } from '../../base/errors.js';
 import { baseIdOf, compareIds, isQuarantineId, replicaIdOf } from '../../base/ids.js';
 import { printable } from '../../base/printable.js';
@@ -8,9 +7,9 @@ import type { Status } from '../../kv/core/messages/admin.js';
 import type { AcceptStamp } from '../../kv/core/model/write.js';
 import { type Authority, authorityIn, endOf } from '../../net/tls/authority.js';
 import { firstExpiry, issuersOf } from '../../net/tls/chain.js';
+import { timeText } from '../../net/tls/expiry.js';
 import { fileNameOf } from '../../net/tls/folder.js';
-import { BEGINS_EARLIER_MS, certify } from '../../net/tls/issue.js';
-import { timeText } from '../../net/tls/signer.js';
+import { certify } from '../../net/tls/issue.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { issuedCertificates, ofNewestKey, publish, saveIssued } from '../../server/access/issued-certificates.js';
 import { clusterOf, credentialsOf, listRecords } from '../../server/access/manage-permissions.js';
@@ -19,7 +18,8 @@ import type { ClientRequest } from '../kv/client-request.js';
 import { withReplica } from '../kv/connections.js';
 import { printMessage } from '../print-message.js';
 import { showLines } from '../standard-streams.js';
-import { statusForAuthority } from './known-replicas.js';
+import { Adoptions, type Renewal } from './adoption.js';
+import { membersOutsideStore, statusForAuthority } from './known-replicas.js';
 import { awaitChange } from './permission-waits.js';
 
 export interface RenewTask {
@@ -31,17 +31,7 @@ export interface RenewTask {
   readonly waitMs: number | null;
 }
 
-interface Renewal {
-  readonly id: string;
-  readonly stamp: AcceptStamp;
-  /** When the new certificate, or a CA above it, expires. */
-  readonly ends: number;
-  /** True if a certificate for a replaced key is still valid, so that the replica may be running with that key. */
-  readonly hasOlderKey: boolean;
-}
-
-/** The number of replicas that are asked concurrently whether they have adopted their certificates. */
-const ASKED_MAX = 32;
+type Published = Renewal & { readonly stamp: AcceptStamp };
 
 /** Executes `barista certs renew`. */
 export async function handleRenew(request: ClientRequest, task: RenewTask): Promise<number> {
@@ -49,25 +39,36 @@ export async function handleRenew(request: ClientRequest, task: RenewTask): Prom
   const authority = authorityIn(task.authority);
   const status = await statusForAuthority(request, task);
   const tls = credentialsOf(task, request.tls);
+  const adoptions = new Adoptions(request, task, status);
+  const [inUse, outside] = await Promise.all([adoptions.reported(), membersOutsideStore(request, task, status)]);
   const problems: string[] = [];
   await withReplica({ ...request, at: [status.at], tls }, async (replica) => {
     const records = (await listRecords(replica, timeoutMs, null, tls)).map(({ record }) => record);
     const revoked = new Set(records.filter((it) => it.kind === 'replica' && isEmpty(it.grants)).map((it) => it.name));
     const issued = await issuedCertificates(task.authority, authority, replica, timeoutMs);
     const { members, retired } = membersOf(status);
-    const renewals: Renewal[] = [];
-    for (const id of [...new Set([...members, ...retired, ...issued.keys()])].sort(compareIds)) {
+    const renewals: Published[] = [];
+    for (const id of [...new Set([...members, ...retired, ...issued.keys(), ...outside.map((it) => it.id)])].sort(
+      compareIds,
+    )) {
       const all = issued.get(id) ?? [];
       const earlier = ofNewestKey(all, Date.now());
       const absence = members.has(id) ? null : retired.has(id) ? 'retired' : 'not a member';
       const skipped = revoked.has(id) ? 'revoked' : absence;
-      if (skipped !== null) await showLines([`skipped ${printable(id)}: ${skipped}`]);
+      const link = revoked.has(id) ? undefined : outside.find((it) => it.id === id)?.link;
+      if (link !== undefined)
+        problems.push(`replica ${id} was not renewed: no link leads to it. Run \`${link}\`, and renew again`);
+      else if (skipped !== null) await showLines([`skipped ${printable(id)}: ${skipped}`]);
       else if (earlier.length === 0) problems.push(unknownKeyProblem(id, task.authority));
       // It could not receive a renewal, which would only hide it from the next run of this command.
       else if (lastExpiry(earlier) < Date.now()) problems.push(expiredProblem(id, lastExpiry(earlier)));
       else {
         const hasOlderKey = lastExpiry(all.filter((one) => !earlier.includes(one))) > Date.now();
-        renewals.push({ id, hasOlderKey, ...(await renew(replica, timeoutMs, task, authority, id, earlier)) });
+        const renewal = { id, hasOlderKey, ...(await renew(replica, timeoutMs, task, authority, id, earlier)) };
+        const ends = inUse.get(id) ?? Number.POSITIVE_INFINITY;
+        // It may have adopted an earlier renewal without reporting that, so it gets this one all the same.
+        if (ends < Date.now()) problems.push(lockedOutProblem(id, ends));
+        else renewals.push(renewal);
       }
     }
     warnOfAuthority(authority, task.days);
@@ -78,17 +79,20 @@ export async function handleRenew(request: ClientRequest, task: RenewTask): Prom
       for (const renewal of renewals) warnOfOlderKey(renewal);
       return printMessage('each replica adopts its certificate when it next syncs; --wait checks that');
     }
-    await awaitChange(replica, { timeoutMs, waitMs: task.waitMs }, last.stamp, revoked, OFFLINE_ADVICE);
-    const unadopted = await adoptionProblems(request, task, status, renewals);
+
+    const deadline = performance.now() + task.waitMs;
+    const unawaited = new Set([...revoked, ...[...members].filter((id) => !renewals.some((it) => it.id === id))]);
+    await awaitChange(replica, { timeoutMs, waitMs: task.waitMs }, last.stamp, unawaited).catch((thrown) => {
+      // The next step names each replica that is late.
+      if (toBaristaError(thrown).code !== 'ERR_TIMEOUT') throw thrown;
+    });
+    const unadopted = await adoptions.problems(renewals, deadline);
     for (const problem of unadopted) printMessage(problem);
     problems.push(...unadopted);
-    if (problems.length === 0) printMessage('all replicas have received their certificates');
+    if (problems.length === 0) printMessage('all replicas have adopted their certificates');
   });
   return problems.length === 0 ? 0 : 1;
 }
-
-const OFFLINE_ADVICE =
-  'Each adopts its certificate when it next syncs, which it must do before its present one expires.';
 
 /** The configured IDs of the replicas that a status knows. Machines that share an ID have one certificate. */
 function membersOf(status: Status): { readonly members: ReadonlySet<string>; readonly retired: ReadonlySet<string> } {
@@ -106,10 +110,11 @@ async function renew(
   authority: Authority,
   id: string,
   earlier: readonly X509Certificate[],
-): Promise<Pick<Renewal, 'stamp' | 'ends'>> {
+): Promise<Pick<Published, 'stamp' | 'ends'>> {
   const { publicKey, validFrom } = earlier[0] as X509Certificate;
   // A renewal that began before the key's first certificate would make the key older than one that it has replaced.
-  const validity = { from: Math.max(Date.now() - BEGINS_EARLIER_MS, Date.parse(validFrom)), until: endOf(task.days) };
+  // One that began later would be rejected by a peer whose clock is behind.
+  const validity = { from: Date.parse(validFrom), until: endOf(task.days) };
   const certificate = certify(clusterOf(authority), { kind: 'replica', name: id }, publicKey, validity, authority);
   const stamp = await publish(replica, timeoutMs, authority, id, certificate).catch((thrown) => {
     const error = toBaristaError(thrown);
@@ -131,37 +136,6 @@ async function renew(
   };
 }
 
-/** Names the replicas that have received a certificate, and yet do not use it. Only the asked one and its peers have known addresses. */
-async function adoptionProblems(
-  request: ClientRequest,
-  task: RenewTask,
-  { origin, at, links }: Status & { readonly at: Address },
-  renewals: readonly Renewal[],
-): Promise<readonly string[]> {
-  const known = [{ peer: replicaIdOf(origin), address: at }, ...links];
-  const problemOf = async (renewal: Renewal): Promise<readonly string[]> => {
-    const address = known.find(({ peer }) => baseIdOf(peer) === renewal.id)?.address;
-    const status = address && (await statusForAuthority({ ...request, at: [address] }, task).catch(() => undefined));
-    if (status === undefined || baseIdOf(replicaIdOf(status.origin)) !== renewal.id) {
-      warnOfOlderKey(renewal);
-      return [];
-    }
-    const { certificatesEnd = 0 } = status;
-    if (certificatesEnd >= renewal.ends) return [];
-    const remedy = renewal.hasOlderKey
-      ? 'Give it the newest invitation or certificate for its ID'
-      : 'Upgrade it, or update its ca.crt';
-    return [
-      `replica ${renewal.id} has not adopted its renewal, and stops syncing on ${timeText(certificatesEnd)}. ${remedy}`,
-    ];
-  };
-  const problems: string[] = [];
-  for (let from = 0; from < renewals.length; from += ASKED_MAX) {
-    problems.push(...(await Promise.all(renewals.slice(from, from + ASKED_MAX).map(problemOf))).flat());
-  }
-  return problems;
-}
-
 function warnOfOlderKey({ id, hasOlderKey }: Renewal): void {
   if (hasOlderKey)
     printMessage(`replica ${id} has had several keys. It must run with its newest invitation or certificate`);
@@ -177,6 +151,10 @@ function unknownKeyProblem(id: string, folder: string): string {
 
 function expiredProblem(id: string, at: number): string {
   return `replica ${id} was not renewed: its certificate expired on ${timeText(at)}. Give it a new file with barista invite`;
+}
+
+function lockedOutProblem(id: string, at: number): string {
+  return `replica ${id} is locked out: the last certificate that it reported expired on ${timeText(at)}. Give it a new file with barista invite`;
 }
 
 function warnOfAuthority({ certificate, intermediates }: Authority, days: number): void {

@@ -1,5 +1,6 @@
 import { formatAddress } from '../../base/address.js';
 import { compareIds, incarnationOf, replicaIdOf } from '../../base/ids.js';
+import { hasNotice } from '../../client/status-notices.js';
 import type {
   ClusterView,
   GroupView,
@@ -10,14 +11,9 @@ import type {
   UserView,
 } from '../../console/calls.js';
 import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
-import {
-  CATCHING_UP,
-  type LinkStatus,
-  REJECTS_REPLICA,
-  STRANDED_AT,
-  type Status,
-} from '../../kv/core/messages/admin.js';
+import type { LinkStatus, Status } from '../../kv/core/messages/admin.js';
 import { spanOf } from '../../kv/core/time/clock-notices.js';
+import { cellsOf } from '../admin/fleet-run.js';
 import { formatProgress } from '../kv/client-format.js';
 import { failureOf, generalAdvice } from './failure.js';
 import { groupView } from './group-view.js';
@@ -84,6 +80,12 @@ export async function clusterView(
   };
 }
 
+/** The table of the first of the replicas that has one. */
+export function fleetView(probes: readonly Probe[]): ClusterView['fleet'] {
+  const members = probes.find(({ state, reading }) => state === 'up' && reading?.fleet != null)?.reading?.fleet ?? [];
+  return members.map((it) => ({ id: it.id, cells: cellsOf(it), notices: it.notices.map(({ text }) => text) }));
+}
+
 function troubleOf(id: string, group: GroupView | null, parts: ClusterView['parts']): string | null {
   const trouble = group?.members.find((member) => member.id === id)?.trouble ?? null;
   if (trouble !== null) return GROUP_TROUBLES[trouble] ?? trouble;
@@ -103,11 +105,12 @@ function lackingIn(group: GroupView | null): readonly string[] {
 function lackingAmong(probes: readonly Probe[], up: ReadonlySet<string>): readonly string[] {
   const statuses = probes.flatMap(({ id, reading }) => (up.has(id) && reading !== null ? [reading.status] : []));
   const followed = new Set(probes.flatMap(({ id, address }) => [id, formatAddress(address)]));
-  const isIncomplete = (notice: string): boolean => notice.includes(STRANDED_AT) || notice.includes(CATCHING_UP);
   const lacks = ({ id, reading }: Probe): boolean => {
     if (reading === null) return true;
-    const { seen, notices = [] } = reading.status;
-    return up.has(id) ? notices.some(isIncomplete) : statuses.some((other) => !seen.dominates(other.seen));
+    const { seen } = reading.status;
+    return up.has(id)
+      ? hasNotice(reading.status, 'catching-up', 'stranded-at-peer')
+      : statuses.some((other) => !seen.dominates(other.seen));
   };
   // A member may have no link that leads the console to it.
   const awaited = statuses.flatMap(({ seen, stable, waitsFor, unmet }) => [
@@ -126,19 +129,7 @@ export function liveLinks(status: Status): readonly LinkStatus[] {
 }
 
 function factsOf({ status, askedAt, answeredAt, clockAheadMs }: Reading, lag: LagMeter): ReplicaFacts {
-  const {
-    origin,
-    seen,
-    writes,
-    accepted = null,
-    waitsFor,
-    unmet,
-    devices = null,
-    notices = [],
-    lacks,
-    open,
-    certificatesEnd,
-  } = status;
+  const { origin, seen, writes, accepted = null, waitsFor, unmet, devices = null, notices = [], lacks, open } = status;
   const missing = lacks.map((name) => `the merge procedure ${name} is missing: see barista server --procedures`);
   return {
     ageMs: Date.now() - answeredAt,
@@ -150,13 +141,14 @@ function factsOf({ status, askedAt, answeredAt, clockAheadMs }: Reading, lag: La
     waitsFor: [...new Set([...waitsFor.filter((other) => other !== origin).map(replicaIdOf), ...unmet])],
     clockAheadMs,
     devices,
-    notices: [...notices, ...missing, ...expiryNotices(certificatesEnd, notices), ...(open === true ? [OPEN] : [])],
+    notices: [...notices, ...missing, ...expiryNotices(status), ...(open === true ? [OPEN] : [])],
   };
 }
 
 /** Replicas up to release 0.4.0 have no such notice of their own. */
-function expiryNotices(certificatesEnd: number | undefined, notices: readonly string[]): readonly string[] {
-  if (notices.some((notice) => notice.includes(REJECTS_REPLICA))) return [];
+function expiryNotices(status: Status): readonly string[] {
+  const { certificatesEnd } = status;
+  if (hasNotice(status, 'certificate')) return [];
   if (certificatesEnd === undefined || certificatesEnd - Date.now() > EXPIRY_NOTICE_MS) return [];
   return [`a certificate is valid only until ${new Date(certificatesEnd).toISOString()}: renew it`];
 }

@@ -7,7 +7,7 @@ import { millisecondsOf } from '../../client/session/stamp.js';
 import type { ClusterView } from '../../console/calls.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
-import { clusterView, liveLinks } from './cluster-view.js';
+import { clusterView, fleetView, liveLinks } from './cluster-view.js';
 import { LagMeter } from './lag.js';
 import { Probe, type Reading } from './probe.js';
 import type { Sandbox } from './sandbox.js';
@@ -93,6 +93,7 @@ export class ClusterWatch {
     return {
       name: this.#cluster,
       omitted: this.#omitted,
+      fleet: fleetView(this.#given),
       ...(await clusterView(probes, this.#lag, this.#options.sandbox)),
     };
   }

@@ -2,6 +2,7 @@ import { type Address, formatAddress } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { replicaIdOf } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';
+import { askFleet } from '../../client/ask-fleet.js';
 import { askGroup } from '../../client/group/group-admin.js';
 import { type Client, connect } from '../../client/library.js';
 import { millisecondsOf } from '../../client/session/stamp.js';
@@ -14,6 +15,7 @@ import type { ClockKind } from '../../kv/core/time/clock.js';
 import { secureDialer } from '../../net/secure-dialer.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
 import { ReplicaConnection } from '../../rpc/client.js';
+import type { FleetMember } from '../../rpc/fleet.js';
 import type { Need } from '../../server/access/needs.js';
 import { refusalOfUser } from '../../server/access/refusals.js';
 import { callMs } from '../kv/library-client.js';
@@ -26,6 +28,8 @@ export interface Reading {
   readonly status: Status;
   /** Null if the replica is not in a group. */
   readonly group: GroupStatus | null;
+  /** Null if the replica has no table of the fleet. Only those of `--at` are asked. */
+  readonly fleet: readonly FleetMember[] | null;
   readonly askedAt: number;
   readonly answeredAt: number;
   readonly clockAheadMs: ReplicaFacts['clockAheadMs'];
@@ -136,9 +140,10 @@ export class Probe {
   async #read(cluster: string | null): Promise<Reading> {
     const askedAt = Date.now();
     this.askedAt = askedAt;
-    const [[status, answeredAt], group] = await Promise.all([
+    const [[status, answeredAt], group, fleet] = await Promise.all([
       promised<Status>((done) => this.#polled.status(this.timeoutMs, done)).then((one) => [one, Date.now()] as const),
       askGroup(this.#polled, 'groupState', undefined, this.timeoutMs).catch(() => null),
+      this.expected === null ? askFleet(this.#polled, this.timeoutMs).catch(() => null) : null,
     ]);
     const id = replicaIdOf(status.origin);
     if (id !== (this.expected ?? id) || status.terms.cluster !== (cluster ?? status.terms.cluster)) {
@@ -147,7 +152,7 @@ export class Probe {
       throw new BaristaError('ERR_IDENTITY', message, { advice });
     }
     const clockAheadMs = await this.#clockAheadMs(status, askedAt).catch(() => null);
-    return { status, group, askedAt, answeredAt, clockAheadMs };
+    return { status, group, fleet, askedAt, answeredAt, clockAheadMs };
   }
 
   async #clockAheadMs({ terms, clocks }: Status, askedAt: number): Promise<Reading['clockAheadMs']> {

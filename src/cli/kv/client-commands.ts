@@ -1,6 +1,7 @@
 import { type Command, Option } from 'commander';
 import { OPERATION_FORMS } from '../../../master/operation-syntax.js';
 import { addBundleCommands } from '../admin/bundle-commands.js';
+import { addFleetCommand } from '../admin/fleet-command.js';
 import { addInviteCommand } from '../admin/invite-command.js';
 import { addPermissionCommands } from '../admin/permission-commands.js';
 import { addConsoleCommand } from '../console/console-command.js';
@@ -73,6 +74,7 @@ export function addClientCommands(program: Command, run: Run): void {
   addOperatorCommands(program, run);
   addBundleCommands(program, run);
   addPermissionCommands(program, run);
+  addFleetCommand(program, run);
   addInviteCommand(program, run);
   addGroupCommands(program, run);
   addSqlCommand(program, run);
@@ -481,7 +483,7 @@ With --json:
      "drift": {"id": string, "incarnation": number, "aheadMs": number} | null,
      "progress": {"done": number, "total": number, "perSecond": number} | null
    }], "notices": [string], "web": string, "devices": number, "open": true,
-   "certificatesEnd": number}
+   "certificatesEnd": number, "noticeCodes": [string, one for each notice]}
 A link's "oneWay" and "retired", "unclaimed", "clocks", "notices", "web",
 "devices", "open" (access anyone) and "certificatesEnd" (in Unix milliseconds)
 are omitted when they do not apply.

@@ -3,9 +3,11 @@ import { formatClock, formatGet, formatMember, formatValue } from '../../../mast
 import type { Address } from '../../base/address.js';
 import { adviceOf } from '../../base/errors.js';
 import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { noticeFields } from '../../base/notice.js';
 import { formatCount, printable } from '../../base/printable.js';
 import type { Change, Dated, Stamp } from '../../client/library.js';
 import { millisecondsOf } from '../../client/session/stamp.js';
+import { noticesIn } from '../../client/status-notices.js';
 import { exactFields } from '../../formats/entry-json.js';
 import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
 import type { Progress, Status } from '../../kv/core/messages/admin.js';
@@ -95,7 +97,7 @@ export function formatStatusJson(status: Status): string {
       ...(oneWay === undefined ? {} : { oneWay }),
       ...(gone.has(peer) ? { retired: true } : {}),
     })),
-    ...(notices.length === 0 ? {} : { notices }),
+    ...(notices.length === 0 ? {} : noticeFields(noticesIn(status))),
     web,
     devices,
     ...(open === true ? { open } : {}),

@@ -51,6 +51,7 @@ export function ClusterPage({
       <Notices cluster={cluster} />
       <Plots samples={samples} />
       <Replicas replicas={replicas} />
+      {cluster.fleet.length > 0 && <Fleet fleet={cluster.fleet} />}
     </>
   );
 }
@@ -172,6 +173,28 @@ function Notices({ cluster }: { readonly cluster: ClusterView }): VNode | null {
           ))}
         </ul>
       </Scrolling>
+    </section>
+  );
+}
+
+const FLEET_COLUMNS = ['State', 'Release', 'Heard', 'Behind', 'Certificate'];
+
+/** It also has the members that the console cannot reach. */
+function Fleet({ fleet }: Pick<ClusterView, 'fleet'>): VNode {
+  return (
+    <section class="card">
+      <h2>Fleet</h2>
+      <Table name="Fleet" columns={['Member', ...FLEET_COLUMNS, 'Needs attention']}>
+        {fleet.map(({ id, cells, notices }) => (
+          <tr key={id}>
+            <th scope="row">{visible(id)}</th>
+            {FLEET_COLUMNS.map((name, at) => (
+              <td key={name}>{visible(cells[at] ?? '')}</td>
+            ))}
+            <td>{notices.length === 0 ? '–' : notices.map((text) => <p key={text}>{visible(text)}</p>)}</td>
+          </tr>
+        ))}
+      </Table>
     </section>
   );
 }

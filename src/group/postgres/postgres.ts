@@ -3,6 +3,7 @@ import type { Address } from '../../base/address.js';
 import { toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { assert, type Done, fail, succeed } from '../../base/outcome.js';
+import { endOfPem } from '../../net/tls/expiry.js';
 import type { PostgresBackupSource } from '../host/backup-source.js';
 import type { PostgresCommand } from '../host/postgres-command.js';
 import { PostgresBackups } from './backups.js';
@@ -44,6 +45,8 @@ export interface RunningPostgres {
   control(command: PostgresCommand, done: Done<void>): void;
   /** Reloads the host certificate for the direct port. The proxy checks the files at each connection. */
   reloadCertificate(): void;
+  /** When the host certificate expires, in Unix milliseconds; infinite if there is none. */
+  certificateEnd(): number;
   close(): Promise<void>;
 }
 
@@ -89,8 +92,18 @@ export async function startPostgres(
     const reloadCertificate = (): void => {
       if (certificate !== undefined) member.server.reloadCertificate();
     };
+    const certificateEnd = (): number => endOfPem(certificate?.current().cert);
     const knowsLag = (): boolean => member.primaryWatch.state !== null;
-    return { address, backups, state: () => member.state(), knowsLag, control, reloadCertificate, close };
+    return {
+      address,
+      backups,
+      state: () => member.state(),
+      knowsLag,
+      control,
+      reloadCertificate,
+      certificateEnd,
+      close,
+    };
   } catch (thrown) {
     await close();
     throw thrown;

@@ -28,7 +28,10 @@ export interface ReplicaParts {
 }
 
 /** Connects a replica to its hub, in the background. Throws ERR_OPTION if the options are invalid. */
-export function connectToHub(options: HubOptions, { driver, certificates, log }: ReplicaParts): Uplink {
+export function connectToHub(
+  options: HubOptions,
+  { driver, certificates, log }: ReplicaParts,
+): { readonly uplink: Uplink; readonly link: HubLink } {
   const link = new HubLink(driver.feeds.core.terms.cluster, options, certificates);
-  return new Uplink({ driver, link, log, pace: options.pace ?? DEFAULT_PACE, system: SYSTEM });
+  return { link, uplink: new Uplink({ driver, link, log, pace: options.pace ?? DEFAULT_PACE, system: SYSTEM }) };
 }

@@ -1,9 +1,10 @@
-import { randomInt } from 'node:crypto';
+import { randomInt, type X509Certificate } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
-import { checkServerIdentity, type PeerCertificate } from 'node:tls';
+import { checkServerIdentity, type PeerCertificate, TLSSocket } from 'node:tls';
 import type { WebSocket } from 'ws';
 import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
 import { DialedWebSocket } from '../../net/dial-websocket.js';
+import { chainOfPeer, firstExpiry, issuersOf } from '../../net/tls/chain.js';
 import { CredentialFiles } from '../../net/tls/credential-files.js';
 import type { Row } from '../engine.js';
 import { keepAlive } from '../heartbeat.js';
@@ -42,6 +43,8 @@ export class HubLink implements HubCalls {
   readonly #urls: readonly URL[];
   readonly #own: CredentialFiles | null;
   readonly #trusted: CredentialFiles | null;
+  /** The certificate of the last worker, with its issuers. */
+  #chain: readonly X509Certificate[] = [];
   #turn: number;
   #socket: WebSocket | null = null;
   #pending: Pending | null = null;
@@ -71,6 +74,12 @@ export class HubLink implements HubCalls {
     });
   }
 
+  /** When the certificate of the last worker, or a CA above it, expires; infinite if none is known. */
+  certificatesEnd(): number {
+    const issuers = issuersOf(this.#chain, this.#trusted?.current().authorities ?? [], Date.now());
+    return firstExpiry([...this.#chain.slice(0, 1), ...(issuers ?? [])]);
+  }
+
   close(): void {
     this.#isClosed = true;
     if (this.#socket !== null) this.#drop(this.#socket, closed());
@@ -96,7 +105,11 @@ export class HubLink implements HubCalls {
     });
     this.#socket = socket;
     socket
-      .once('upgrade', (response) => keepAlive(socket, response.socket))
+      .once('upgrade', (response) => {
+        const shown = response.socket instanceof TLSSocket ? response.socket.getPeerX509Certificate() : undefined;
+        if (shown !== undefined) this.#chain = chainOfPeer(shown);
+        keepAlive(socket, response.socket);
+      })
       .once('open', () => socket.send(first))
       .once('unexpected-response', (_request, response) => {
         void refusalIn(response, url).then((error) => this.#drop(socket, error));

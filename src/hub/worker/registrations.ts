@@ -1,5 +1,6 @@
 import { messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
+import { EXPIRY_WARNING_MS, endOfPem } from '../../net/tls/expiry.js';
 import type { Credentials, Engine, Site } from '../engine.js';
 import { STATEMENT_MS_MAX } from '../limits.js';
 
@@ -10,7 +11,7 @@ import { STATEMENT_MS_MAX } from '../limits.js';
 export class Registrations {
   readonly #engine: Engine;
   readonly #log: Log;
-  readonly #latest = new Map<string, Credentials>();
+  readonly #latest = new Map<string, Credentials & { readonly ends: number }>();
   #since = 0;
 
   constructor(engine: Engine, log: Log) {
@@ -39,6 +40,11 @@ export class Registrations {
     return repaired;
   }
 
+  /** The sites with a CA that ends within 30 days. */
+  ending(now: number): readonly Credentials[] {
+    return [...this.#latest.values()].filter(({ ends }) => ends - now <= EXPIRY_WARNING_MS);
+  }
+
   async #repair(site: Site): Promise<void> {
     // The caller may have read the site just before a registration that this worker knows already.
     const stored = await this.#engine.site(site.name);
@@ -51,7 +57,9 @@ export class Registrations {
   }
 
   #note({ name, tokenHash, authority, registeredAt }: Credentials): void {
-    if (registeredAt >= (this.#latest.get(name)?.registeredAt ?? 0))
-      this.#latest.set(name, { name, tokenHash, authority, registeredAt });
+    const known = this.#latest.get(name);
+    if (registeredAt < (known?.registeredAt ?? 0)) return;
+    const ends = known?.authority === authority ? known.ends : endOfPem(authority ?? undefined);
+    this.#latest.set(name, { name, tokenHash, authority, registeredAt, ends });
   }
 }

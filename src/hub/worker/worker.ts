@@ -8,6 +8,7 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Log, LogFields } from '../../base/log.js';
 import { listenAt } from '../../net/listen.js';
 import { monotonicMs } from '../../net/system.js';
+import { authorityWarnings, certificatesIn, DailyWarnings, endOfPem, expiryWarning } from '../../net/tls/expiry.js';
 import { limitUpgrades, offersWebSocket, serveWithoutUpgrade } from '../../net/upgrade.js';
 import type { Engine } from '../engine.js';
 import { keepAlive } from '../heartbeat.js';
@@ -65,12 +66,16 @@ export class Worker {
   });
   /** The kinds of warnings that were logged since a monotonic time. */
   #warned = { since: 0, kinds: new Set<string>() };
+  readonly #expiries: DailyWarnings;
+  #certificateEnd: number;
   #polls = 0;
   #poll: NodeJS.Timeout | undefined;
   #isClosed = false;
 
   private constructor({ engine, certificate, log, host, port }: WorkerOptions) {
     this.address = { host, port };
+    this.#expiries = new DailyWarnings((text) => log.warn({}, text));
+    this.#certificateEnd = endOfPem(certificate?.cert);
     const registrations = new Registrations(engine, log);
     const warn = this.#warn.bind(this);
     this.#shared = { engine, log, registrations, warn, tally: this.tally, heads: new Map() };
@@ -118,6 +123,7 @@ export class Worker {
 
   /** Presents another certificate to new connections. */
   present(certificate: ServerCertificate): void {
+    this.#certificateEnd = endOfPem(certificate.cert);
     (this.#server as ReturnType<typeof createSecureServer>).setSecureContext({ ...certificate, minVersion: 'TLSv1.3' });
   }
 
@@ -135,10 +141,25 @@ export class Worker {
     this.#warned.kinds.add(kind);
   }
 
+  #announceExpiries(now: number): void {
+    const own = expiryWarning(
+      'this worker',
+      this.#certificateEnd,
+      'Replace its files, and send the worker SIGHUP',
+      now,
+    );
+    const ofSites = this.#shared.registrations.ending(now).flatMap(({ name, authority }) => {
+      const advice = `Renew or rotate it, and run \`barista hub add ${name} --site-ca FILE\``;
+      return authorityWarnings(certificatesIn(authority ?? ''), advice, now);
+    });
+    this.#expiries.give([own, ...ofSites], now);
+  }
+
   /** Rejects unless the engine can store pages. */
   async #probe(): Promise<void> {
     const { engine, registrations } = this.#shared;
     await registrations.poll();
+    this.#announceExpiries(Date.now());
     await engine.probe();
     await engine.retryLocked().catch((thrown) => this.#warn('retry', {}, toBaristaError(thrown).message));
   }

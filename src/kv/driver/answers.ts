@@ -1,5 +1,6 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { compareIds, type ReplicaId } from '../../base/ids.js';
+import { noticeFields } from '../../base/notice.js';
 import { type Done, fail, outcomeOf, succeed } from '../../base/outcome.js';
 import { PAGE_BYTES_MAX, type StoreReply } from '../core/messages/admin.js';
 import type { Answering } from '../core/messages/calls.js';
@@ -14,6 +15,7 @@ import { restorable } from '../machine/kv-restoring.js';
 import type { ReadContext } from './context.js';
 import { DigestHandler } from './digest-handler.js';
 import type { Link } from './link/link.js';
+import { noticeOfTopic } from './notice-codes.js';
 import type { Waiting } from './observation.js';
 import { PostponedCalls } from './postponed-calls.js';
 import { UnflushedClaims } from './unflushed-claims.js';
@@ -28,7 +30,7 @@ type StoredEntry = StoreReply<Uint8Array>['entries'][number];
 
 interface AnswersParts extends ReadContext {
   readonly links: ReadonlyMap<ReplicaId, Link<KvOperation>>;
-  readonly notices: () => readonly string[];
+  readonly notices: () => readonly (readonly [topic: string, text: string])[];
   /** Returns what is known of the writes that other replicas hold. */
   readonly heard: () => Heard;
   /** Asks other replicas what they hold, because a caller waits for that. */
@@ -204,7 +206,8 @@ export class Answers {
     const { logSize: writes, base, stable, lacks, horizon } = status;
     const { unmet, retired } = membership;
     const seen = this.#core.seen();
-    const rest = { waitsFor: membership.waitsFor(), unmet, retired, lacks, horizon, notices: this.#parts.notices() };
+    const notices = noticeFields(this.#parts.notices().map(noticeOfTopic));
+    const rest = { waitsFor: membership.waitsFor(), unmet, retired, lacks, horizon, ...notices };
     const { unclaimed } = status;
     const optional = {
       ...(terms.clock === 'hybrid' && { clocks: this.#core.clocks(this.#parts.clock.now()) }),

@@ -46,9 +46,9 @@ export class Notices {
     this.#parts = parts;
   }
 
-  /** All current notices. */
-  list(): readonly string[] {
-    return [...this.#all().values()];
+  /** All current notices, by topic. */
+  list(): readonly (readonly [topic: string, text: string])[] {
+    return [...this.#all()];
   }
 
   /** Logs new warnings. Call it periodically: a write that existed at the last call should be replicated by now. */

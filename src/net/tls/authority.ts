@@ -5,11 +5,11 @@ import { BaristaError } from '../../base/errors.js';
 import { fileError, newFileError } from '../../base/file-error.js';
 import { isRoot, renewalsFirst } from './chain.js';
 import { chainFrom, FILE_BYTES_MAX } from './credentials.js';
+import { timeText } from './expiry.js';
 import { AUTHORITY, fileNameOf, isFolder } from './folder.js';
 import { type Holder, type Issued, issue } from './issue.js';
 import { readLimited } from './limited-file.js';
 import { readPem } from './pem.js';
-import { timeText } from './signer.js';
 import { subjectOf } from './subject.js';
 
 const DAY_MS = 24 * 3_600_000;

@@ -2,15 +2,17 @@ import { messageOf } from '../../base/errors.js';
 import { type Log, SILENT_LOG } from '../../base/log.js';
 import type { Chain } from './chain.js';
 import { type Credentials, filesOf, loadCredentials, withRenewal } from './credentials.js';
+import { timeText } from './expiry.js';
 import { statsOf } from './folder.js';
 import type { TlsOptions } from './options.js';
 import { PeerCertificates } from './peer-certificates.js';
-import { timeText } from './signer.js';
+import { ReplicaKeys } from './replica-keys.js';
 
 /** Certificates that are reloaded when their files change, or replaced by a renewal. */
 export class CredentialFiles {
   /** The certificates of the replicas at the other ends of the connections that use these. */
   readonly peers = new PeerCertificates();
+  readonly keys = new ReplicaKeys();
   readonly #options: TlsOptions;
   readonly #log: Log;
   /** The content of the files. */

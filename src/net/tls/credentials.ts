@@ -5,7 +5,7 @@ import { createSecureContext, type SecureContext } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
-import { type Chain, firstExpiry, isRoot, isSameKey, issuersOf, isValidAt, renewalsFirst } from './chain.js';
+import { type Chain, firstExpiry, isRoot, isSameKey, issuersOf, renewalsFirst } from './chain.js';
 import { AUTHORITY, isFolder } from './folder.js';
 import { readLimited } from './limited-file.js';
 import type { TlsOptions } from './options.js';
@@ -145,8 +145,8 @@ export function loadCertificateAndKey(
     throw wrong(missing, 'key');
   }
   const now = Date.now();
-  // An expired certificate may precede its renewal, which has the same key.
-  for (const own of [...file.certificates.filter((one) => isValidAt(one, now)), ...file.certificates]) {
+  // A certificate may precede its renewal, which has the same key.
+  for (const own of renewalsFirst(file.certificates, now)) {
     const fitting = keyFile.keys.find((one) => own.checkPrivateKey(one));
     if (fitting !== undefined)
       return { chain: chainFrom(own, renewalsFirst(file.certificates, now)), key: fitting, file };

@@ -1,30 +1,35 @@
 import type { X509Certificate } from 'node:crypto';
 import { baseIdOf, type ReplicaId } from '../../base/ids.js';
+import { AUTHORITY_NAME } from '../../base/principal.js';
 import { subjectOf } from './subject.js';
 
-/** How long before the end of a certificate operators are warned, in milliseconds. */
-export const EXPIRY_WARNING_MS = 30 * 24 * 3_600_000;
-
-/** The number of replicas that each of the two tables holds. The one that connected longest ago is dropped first. */
+/** The number of names that each table holds. The one that connected longest ago is dropped first. */
 const REPLICAS_MAX = 4_096;
 /** The length at which a reason is cut off. It may quote a certificate that anybody has made. */
 const REASON_CHARS_MAX = 512;
 /** How long a rejection is reported, in milliseconds. A rejected peer tries again within half that time. */
 const REJECTION_MS = 3_600_000;
 
-/** Remembers the certificates that other replicas have presented since the start, for the status. */
+/** Remembers the certificates that replicas and users have presented since the start, for the status. */
 export class PeerCertificates {
   readonly #periods = new Map<string, { readonly begins: number; readonly ends: number }>();
   readonly #rejections = new Map<string, { readonly reason: string; readonly at: number }>();
+  /** By name, the end of the certificate that each user presented last. */
+  readonly users = new Map<string, number>();
 
   accepted(certificate: X509Certificate): void {
-    const id = replicaIn(certificate);
-    if (id === null) return;
+    const { principal } = subjectOf(certificate);
+    if (principal?.kind === 'user' && principal.name !== AUTHORITY_NAME)
+      remember(this.users, principal.name, Date.parse(certificate.validTo));
+    if (principal?.kind !== 'replica') return;
+
+    const id = baseIdOf(principal.id as ReplicaId);
     this.#rejections.delete(id);
     const period = { begins: Date.parse(certificate.validFrom), ends: Date.parse(certificate.validTo) };
     const known = this.#periods.get(id);
     // A command on the peer's machine may still present the certificate that the replica has replaced.
-    remember(this.#periods, id, known !== undefined && known.begins > period.begins ? known : period);
+    const isOlder = known !== undefined && known.ends > period.ends;
+    remember(this.#periods, id, isOlder && known.begins >= period.begins ? known : period);
   }
 
   rejected(certificate: X509Certificate, reason: string): void {
@@ -51,7 +56,7 @@ export function replicaIn(certificate: X509Certificate): string | null {
   return principal?.kind === 'replica' ? baseIdOf(principal.id as ReplicaId) : null;
 }
 
-function remember<T>(table: Map<string, T>, id: string, value: T): void {
+export function remember<T>(table: Map<string, T>, id: string, value: T): void {
   table.delete(id);
   table.set(id, value);
   const [oldest] = table.keys();

@@ -2,6 +2,7 @@ import type { KeyObject, X509Certificate } from 'node:crypto';
 import { BaristaError } from '../../base/errors.js';
 import { issuersOf } from './chain.js';
 import { type Credentials, loadCertificateAndKey } from './credentials.js';
+import { fileWarning, PROCESS_WARNINGS, timeText } from './expiry.js';
 import type { TlsOptions } from './options.js';
 import { distinguished, holderOf, type Subject, subjectOf } from './subject.js';
 
@@ -25,8 +26,9 @@ export function loadSigner(options: Pick<TlsOptions, 'cert' | 'key'>, now: numbe
   const signer = loadCertificateAndKey({ ...options, cert });
   const [own] = signer.chain as [X509Certificate];
   const wrong = subjectOf(own).principal === null ? 'names neither a replica nor a user' : validityProblem(own, now);
-  if (wrong === null) return signer;
-  throw new BaristaError('ERR_OPTION', `cannot sign as ${holderOf(own)}: the certificate ${wrong}`);
+  if (wrong !== null) throw new BaristaError('ERR_OPTION', `cannot sign as ${holderOf(own)}: the certificate ${wrong}`);
+  PROCESS_WARNINGS.give([fileWarning(own, now)], now);
+  return signer;
 }
 
 /** Returns why a signer's certificate is rejected, or null. A trusted CA must have issued it for the cluster. */
@@ -62,8 +64,4 @@ function validityProblem(certificate: X509Certificate, now: number): string | nu
   const [begins, ends] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
   if (now > ends) return `expired on ${timeText(ends)}`;
   return now < begins ? `is not valid before ${timeText(begins)}, and the local time is ${timeText(now)}` : null;
-}
-
-export function timeText(ms: number): string {
-  return `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
 }

@@ -5,7 +5,7 @@ import { baseIdOf, type ReplicaId } from '../../base/ids.js';
 import type { Principal } from '../../base/principal.js';
 import { chainOfPeer, isRoot, isSameKey, issuersOf, isValidAt } from './chain.js';
 import type { Credentials } from './credentials.js';
-import { timeText } from './signer.js';
+import { timeText } from './expiry.js';
 import { distinguished, holderOf, subjectOf } from './subject.js';
 
 const INTERMEDIATE_HINT =
@@ -92,7 +92,9 @@ function checkCertificate(
     }
     if (now > Date.parse(one.validTo)) {
       const message = `the certificate of ${whose} expired on ${timeText(Date.parse(one.validTo))}, and ${clock}`;
-      throw refusal(message, 'Replace the certificate, or correct that clock if it is ahead.');
+      const isReplica = subjectOf(one).principal?.kind === 'replica';
+      const hint = isReplica ? ' A replica that has missed or lost its renewal needs a new invitation.' : '';
+      throw refusal(message, `Replace the certificate, or correct that clock if it is ahead.${hint}`);
     }
   }
   if (error !== null) {

@@ -173,6 +173,7 @@ export const statusReply: Codec<Status> = structOf<Status>('StatusReply')
       grants: optional(20, grants),
       clocks: optional(21, clocks),
       unclaimed: optional(22, versionVector),
+      noticeCodes: optional(23, list(clusterName)),
     },
     (origin, terms, seen, writes, base, stable, waitsFor, retired, links, lacks, unmet, notices) => ({
       origin,

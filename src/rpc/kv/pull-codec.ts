@@ -21,6 +21,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import { malformed } from '../../net/field-error.js';
 import { COLUMNS } from '../../net/origin-table.js';
 import { bool, type Codec, enumeration, list, optional, structOf } from '../codec.js';
+import { fleetNews, type WithFleetNews } from '../fleet.js';
 import {
   bytesMax,
   clusterName,
@@ -97,7 +98,7 @@ const compareRequest: Codec<CompareRequest> = structOf<CompareRequest>('CompareR
   .required(2, 'keysMax', elementsMax)
   .build((after, keysMax) => ({ after, keysMax }));
 
-export const pullRequest: Codec<PullRequest> = structOf<PullRequest>('PullRequest')
+export const pullRequest: Codec<WithFleetNews<PullRequest>> = structOf<WithFleetNews<PullRequest>>('PullRequest')
   .required(1, 'terms', clusterTerms, (request) => request.terms)
   .required(2, 'sender', origin, (request) => request.from)
   .required(3, 'recipient', replicaId, (request) => request.to)
@@ -117,6 +118,7 @@ export const pullRequest: Codec<PullRequest> = structOf<PullRequest>('PullReques
   .optional(17, 'compacted', time, ({ compacted }) => compacted ?? null)
   .optional(18, 'compare', compareRequest, ({ compare }) => compare ?? null)
   .optional(19, 'wantsStarts', bool, ({ wantsStarts }) => wantsStarts ?? null)
+  .optional(40, 'fleet', fleetNews, ({ fleet }) => fleet ?? null)
   .build(
     (
       terms,
@@ -138,6 +140,7 @@ export const pullRequest: Codec<PullRequest> = structOf<PullRequest>('PullReques
       compacted,
       compare,
       wantsStarts,
+      fleet,
     ) => ({
       terms,
       from,
@@ -157,6 +160,7 @@ export const pullRequest: Codec<PullRequest> = structOf<PullRequest>('PullReques
       ...(edition === null ? {} : { edition }),
       ...(ahead === true ? { ahead } : {}),
       ...(wantsStarts === true ? { wantsStarts } : {}),
+      ...(fleet === null ? {} : { fleet }),
     }),
   );
 
@@ -257,7 +261,9 @@ const surveyAnswer: Codec<SurveyAnswer> = structOf<SurveyAnswer>('SurveyAnswer')
     beyond === null ? { survey: asked, member, holds } : { survey: asked, member, holds, beyond },
   );
 
-export const pullBatch: Codec<PullBatch<KvOperation>> = structOf<PullBatch<KvOperation>>('PullBatch')
+export const pullBatch: Codec<WithFleetNews<PullBatch<KvOperation>>> = structOf<WithFleetNews<PullBatch<KvOperation>>>(
+  'PullBatch',
+)
   .required(1, 'sender', origin, (batch) => batch.from)
   .required(2, 'resumed', bool, (batch) => batch.resumed)
   .required(3, 'writes', packedWrites, (batch) => batch.writes)
@@ -286,6 +292,7 @@ export const pullBatch: Codec<PullBatch<KvOperation>> = structOf<PullBatch<KvOpe
       reachesTarget: optional(29, bool),
       surveys: optional(30, list(survey)),
       surveyAnswers: optional(31, list(surveyAnswer)),
+      fleet: optional(40, fleetNews),
     },
     (from, resumed, writes, seen, more, standing, store, left, report) => {
       return { from, resumed, writes, seen, more, standing, store, left, report };

@@ -20,6 +20,8 @@ export interface CertificateRecord {
   readonly version: number;
   /** The certificate and its intermediate CAs, in PEM. */
   readonly chain: string;
+  /** Set if the certificate revokes the earlier keys of its ID: the hashes of those that the CA knew of. */
+  readonly replaces?: readonly string[] | undefined;
 }
 
 export interface StoredCertificate {
@@ -62,10 +64,12 @@ export function chainOf({ chain }: CertificateRecord): Chain | null {
 
 function parsed(text: string): CertificateRecord | null {
   try {
-    const { kind, cluster, name, version, chain } = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    const { kind, cluster, name, version, chain, replaces } = JSON.parse(text) as Readonly<Record<string, unknown>>;
     const isRecord =
       kind === KIND && typeof cluster === 'string' && typeof name === 'string' && typeof chain === 'string';
-    return isRecord && isWhole(version) ? { cluster, name, version, chain } : null;
+    return isRecord && isWhole(version)
+      ? { cluster, name, version, chain, ...(Array.isArray(replaces) && { replaces }) }
+      : null;
   } catch {
     return null;
   }

@@ -80,13 +80,28 @@ export function publish(
   authority: Authority,
   name: string,
   certificate: X509Certificate,
+  replaces?: readonly string[],
 ): Promise<AcceptStamp> {
   const chain = [certificate, ...authority.intermediates].join('');
   const { key, value } = signCertificate(
-    { cluster: clusterOf(authority), name, version: Date.now(), chain },
+    { cluster: clusterOf(authority), name, version: Date.now(), chain, replaces },
     authority.key,
   );
   return writeSigned(replica, timeoutMs, key, value);
+}
+
+/** Returns the signed records that revoke keys, by their keys in the store. */
+export async function replacementRecords(
+  authority: Authority,
+  replica: ReplicaConnection,
+  timeoutMs: number,
+): Promise<ReadonlyMap<string, Uint8Array>> {
+  const records = new Map<string, Uint8Array>();
+  for await (const { key, value } of reservedEntries(replica, timeoutMs)) {
+    const stored = storedCertificate(key, value, clusterOf(authority), authority.trusted);
+    if (stored?.isTrusted === true && stored.published.replaces !== undefined) records.set(key, value);
+  }
+  return records;
 }
 
 /** An unreadable file is an error, because it may have been the newest certificate. */

@@ -115,6 +115,20 @@ export class PermissionStore implements Trust<KvOperation> {
     );
   }
 
+  /** The certificates that revoke earlier keys, from the store and from the invitation. */
+  replacements(): readonly CertificateRecord[] {
+    this.#records();
+    const { invited = [], cluster } = this.#parts;
+    const early = [...invited].map(([key, value]) =>
+      this.#known.has(key) ? null : storedCertificate(key, value, cluster, this.#authorities),
+    );
+    return [...this.#known.values(), ...early].flatMap((stored) =>
+      stored?.isTrusted === true && 'published' in stored && stored.published.replaces !== undefined
+        ? [stored.published]
+        : [],
+    );
+  }
+
   /** True if the store has signed records, and no trusted CA has signed any of them. */
   isOfAnotherAuthority(): boolean {
     this.#records();

@@ -7,6 +7,7 @@ import type { CallListener } from '../../net/call-listener.js';
 import type { Listener } from '../../rpc/server.js';
 import type { Discovery } from '../discovery/discovery.js';
 import type { Environment } from '../environment.js';
+import type { Fleet } from '../fleet/fleet.js';
 import type { FileGroupDisk } from '../group-disk.js';
 import type { InspectionResponder } from '../inspection/responder.js';
 import type { DiskWatch } from '../metrics/disk-watch.js';
@@ -28,6 +29,8 @@ export interface Opened {
   discovery?: Discovery;
   web?: Web;
   uplink?: Uplink;
+  hubCertificatesEnd?: () => number;
+  fleet?: Fleet;
 }
 
 type Release = (done: () => void) => void;

@@ -7,9 +7,12 @@ import { StallWatch } from '../../kv/driver/loop/flush-gate.js';
 import { served } from '../../kv/driver/served.js';
 import { machineClock } from '../../net/system.js';
 import { ReplicaConnection } from '../../rpc/client.js';
+import { type AnswerFleet, NO_FLEET } from '../../rpc/fleet.js';
 import type { RecordBackup } from '../../rpc/record-backup.js';
 import type { Listener } from '../../rpc/server.js';
 import { withoutReserved } from '../access/reserved.js';
+import { Fleet } from '../fleet/fleet.js';
+import { answeringWithFleet } from '../fleet/pulls.js';
 import { announcingInspections, servedInspections } from '../inspection/inspections.js';
 import { InspectionRelay } from '../inspection/relay.js';
 import { InspectionResponder } from '../inspection/responder.js';
@@ -29,11 +32,16 @@ export async function listen(assembly: Assembly, store: Store, { host, port }: A
   );
   const stalls = assembly.add(new StallWatch({ clock: machineClock, timers }, options.retryWindowMs));
   const ofStore = served(driver, stalls, () => opened.keeper ?? null);
+  if (environment.hasOperator === true && !options.hasMaster) {
+    const fleet = new Fleet({ driver, control, status: (done) => statusOf(store, opened, done), options, environment });
+    opened.fleet = assembly.add(fleet);
+    store.certificates?.onChange(() => fleet.checkSoon());
+  }
   const unguarded = withoutReserved({
     ...ofStore,
     ...store.attachments.calls,
     status: (done) => statusOf(store, opened, done),
-    pull: announcingInspections(ofStore.pull, relay),
+    pull: answeringWithFleet(announcingInspections(ofStore.pull, relay), opened.fleet),
   });
   opened.responder = assembly.add(
     new InspectionResponder({
@@ -55,6 +63,7 @@ export async function listen(assembly: Assembly, store: Store, { host, port }: A
     group: group === undefined ? NO_GROUP : (control?.guardGroup(group) ?? group),
     recordBackup: backupRecorder(assembly, store),
     inspections: servedInspections(relay, control),
+    fleet: opened.fleet === undefined ? NO_FLEET : servedFleet(opened.fleet, store),
     tls: store.certificates,
     log: options.log,
     metrics: options.metrics,
@@ -63,6 +72,21 @@ export async function listen(assembly: Assembly, store: Store, { host, port }: A
   opened.listener = listener;
   assembly.addRelease((done) => listener.close(done));
   return listener;
+}
+
+function servedFleet(fleet: Fleet, { control }: Store): AnswerFleet {
+  return (_request, done, principal) => {
+    const refusal = control?.refusalOfFleet(principal) ?? null;
+    if (refusal !== null) return done(fail(refusal));
+    fleet.table((outcome) => {
+      if (!outcome.ok) return done(outcome);
+      const members = outcome.value.map((it) => ({
+        ...it,
+        notices: control?.visibleTo(principal, it.notices) ?? it.notices,
+      }));
+      done(succeed({ members }));
+    });
+  };
 }
 
 function backupRecorder({ environment }: Assembly, { control, lastBackup }: Store): RecordBackup {

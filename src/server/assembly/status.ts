@@ -1,5 +1,8 @@
+import { coded, type Notice, noticeFields } from '../../base/notice.js';
 import { type Done, succeed } from '../../base/outcome.js';
+import { noticesIn } from '../../client/status-notices.js';
 import type { Status } from '../../kv/core/messages/admin.js';
+import { expiryWarning, trustWarnings } from '../../net/tls/expiry.js';
 import { certificateFault, certificateNotices } from '../metrics/certificate-notices.js';
 import type { Opened } from './assembly.js';
 import type { Store } from './store.js';
@@ -9,23 +12,52 @@ export type Access = Pick<Status, 'open' | 'certificatesEnd'>;
 
 /** Returns the driver's status, with the notices and figures of the other parts. */
 export function statusOf(store: Store, opened: Opened, done: Done<Status>): void {
-  const { driver, control } = store;
+  const { driver } = store;
   driver.status((outcome) => {
     if (!outcome.ok) return done(outcome);
     const { disk, discovery, uplink, group, web } = opened;
-    const { notices = [], ...rest } = outcome.value;
+    const status = outcome.value;
     const all = [
-      ...(disk?.notice == null ? [] : [disk.notice]),
-      ...noticesOfCertificates(store, rest),
-      ...(control?.notices() ?? []),
-      ...(discovery?.notices ?? []),
-      ...(uplink?.notices ?? []),
-      ...(group?.notices ?? []),
-      ...notices,
+      ...coded('disk', disk?.notice),
+      ...noticesOfCertificates(store, status),
+      ...noticesOfAccess(store, opened),
+      ...coded('discovery', ...(discovery?.notices ?? [])),
+      ...coded('hub', ...(uplink?.notices ?? [])),
+      ...coded('group', ...(group?.notices ?? [])),
+      ...noticesIn(status),
     ];
     const devices = web && { devices: web.counts().connected, ...(web.url !== null && { web: web.url }) };
-    done(succeed({ ...rest, notices: all, accepted: driver.accepted, ...accessOf(store, opened), ...devices }));
+    done(
+      succeed({ ...status, ...noticeFields(all), accepted: driver.accepted, ...accessOf(store, opened), ...devices }),
+    );
   });
+}
+
+/** The notices about permissions, keys, and the certificates that `barista certs renew` does not renew. */
+export function noticesOfAccess(
+  { certificates, control }: Store,
+  { web, postgres, hubCertificatesEnd }: Opened,
+): readonly Notice[] {
+  const now = Date.now();
+  const ending = (code: string, whose: string, ends: number | undefined, advice: string): readonly Notice[] =>
+    coded(code, ends === undefined ? null : expiryWarning(whose, ends, advice, now));
+  return [
+    ...coded('ca-certificate', ...(certificates === null ? [] : trustWarnings(certificates.current(), now))),
+    ...(control?.notices() ?? []),
+    ...ending('web-certificate', 'the web port', web?.certificateEnd(), 'Replace its files; that needs no restart'),
+    ...ending(
+      'postgres-certificate',
+      'the PostgreSQL port',
+      postgres?.certificateEnd(),
+      'Replace its files, and send the server SIGHUP',
+    ),
+    ...ending(
+      'hub-certificate',
+      'the hub or of its CA',
+      hubCertificatesEnd?.(),
+      "Replace the worker's files and restart it. For a new CA, also update --hub-ca",
+    ),
+  ];
 }
 
 export function accessOf({ certificates }: Store, { web, listener }: Opened): Access {
@@ -39,7 +71,7 @@ export function connectionFaultOf({ certificates }: Store, { listener }: Opened)
   return certificates === null ? null : certificateFault(certificates.current(), Date.now());
 }
 
-function noticesOfCertificates({ certificates, driver }: Store, { links }: Pick<Status, 'links'>): readonly string[] {
+function noticesOfCertificates({ certificates, driver }: Store, { links }: Pick<Status, 'links'>): readonly Notice[] {
   if (certificates === null) return [];
   const awaited = links.filter(({ peer }) => !driver.isRetired(peer) && !driver.isRevoked(peer));
   return certificateNotices(certificates.current(), certificates.peers, awaited, Date.now());

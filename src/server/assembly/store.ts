@@ -17,6 +17,7 @@ import { LastBackup } from '../backup/last-backup.js';
 import { ownCertificates } from '../certificates.js';
 import type { Data } from '../data.js';
 import type { StoreConnection } from '../environment.js';
+import { askingWithFleet } from '../fleet/pulls.js';
 import { coreLimitsOf } from '../memory-budget.js';
 import type { Assembly } from './assembly.js';
 import type { ReplicaOptions } from './options.js';
@@ -110,7 +111,7 @@ function openDriver(
     },
     reincarnate: (done, latest, id) => done(reincarnate(assembly, data, latest, id)),
     storage,
-    dialer: { dial: (peer, address) => connect(address, peer) },
+    dialer: { dial: (peer, address) => askingWithFleet(connect(address, peer), peer, opened.fleet) },
     clock: wallClock,
     timers,
     log: options.log,

@@ -8,7 +8,8 @@ import { awaitClaims } from '../../client/await-claims.js';
 import type { ExportResult } from '../../client/bundle/export.js';
 import { type BundleWriteOptions, type CheckedBundle, exportBundleTo, readBundleIn } from '../../client/bundle/file.js';
 import { finalPathOf, isStream } from '../../client/files/paths.js';
-import { CATCHING_UP, STRANDED_AT, type Status } from '../../kv/core/messages/admin.js';
+import { hasNotice } from '../../client/status-notices.js';
+import type { Status } from '../../kv/core/messages/admin.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
 import { monotonicMs } from '../../net/system.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
@@ -114,8 +115,8 @@ async function defectsOfStore(
   status: Status,
   timeoutMs: number,
 ): Promise<readonly Defect[]> {
-  if (status.notices?.some((notice) => notice.startsWith(CATCHING_UP))) return [BEHIND];
-  if (status.notices?.some((notice) => notice.includes(STRANDED_AT))) return [STRANDED];
+  if (hasNotice(status, 'catching-up')) return [BEHIND];
+  if (hasNotice(status, 'stranded-at-peer')) return [STRANDED];
   const origins = await awaitClaims(replica, status, Math.min(SYNC_WAIT_MS, timeoutMs), timeoutMs);
   if (origins.length === 0) return [];
   const whose = [...new Set(origins.map(replicaIdOf))].join(', ');

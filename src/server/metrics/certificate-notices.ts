@@ -1,14 +1,16 @@
 import type { ReplicaId } from '../../base/ids.js';
+import { coded, type Notice } from '../../base/notice.js';
 import { type LinkStatus, REJECTS_REPLICA } from '../../kv/core/messages/admin.js';
+import { firstExpiry, issuersOf } from '../../net/tls/chain.js';
 import type { Credentials } from '../../net/tls/credentials.js';
-import { EXPIRY_WARNING_MS, type PeerCertificates } from '../../net/tls/peer-certificates.js';
-import { timeText } from '../../net/tls/signer.js';
+import { EXPIRY_WARNING_MS, timeText } from '../../net/tls/expiry.js';
+import type { PeerCertificates } from '../../net/tls/peer-certificates.js';
 
 /** The most peers that a notice names, and the most notices of rejected peers. */
 const NAMED_MAX = 8;
 const RENEW = 'barista certs renew --authority DIR --at ADDRESS';
 
-type Own = Pick<Credentials, 'own' | 'ends'>;
+type Own = Pick<Credentials, 'own' | 'ends'> & Partial<Pick<Credentials, 'signers'>>;
 
 /** Why clients reject the replica's certificate now; null if it is valid. */
 export function certificateFault({ own, ends }: Own, now: number): string | null {
@@ -25,7 +27,7 @@ export function certificateNotices(
   peers: Pick<PeerCertificates, 'endOf' | 'rejectionOf'>,
   links: readonly Pick<LinkStatus, 'peer' | 'lastError'>[],
   now: number,
-): readonly string[] {
+): readonly Notice[] {
   const ends = links
     .flatMap(({ peer }) => {
       const at = peers.endOf(peer);
@@ -39,15 +41,18 @@ export function certificateNotices(
     return reason === null ? [] : [`a connection of replica ${peer} was rejected: ${reason}`];
   });
   return [
-    ownNotice(own, now),
-    expired.length === 0
-      ? null
-      : `the certificates of these peers have expired: ${listOf(expired)}. Give each a new file from \`barista invite\`, unless it was renewed`,
-    expiring.length === 0
-      ? null
-      : `the certificates of these peers expire soon: ${listOf(expiring)}. They then stop syncing. Run \`${RENEW}\``,
-    ...rejected.slice(0, NAMED_MAX),
-  ].filter((notice) => notice !== null);
+    ...coded('certificate', ownNotice(own, now)),
+    ...coded(
+      'peer-certificate',
+      expired.length === 0
+        ? null
+        : `the certificates of these peers have expired: ${listOf(expired)}. Give each a new file from \`barista invite\`, unless it was renewed`,
+      expiring.length === 0
+        ? null
+        : `the certificates of these peers expire soon: ${listOf(expiring)}. They then stop syncing. Run \`${RENEW}\``,
+    ),
+    ...coded('rejected', ...rejected.slice(0, NAMED_MAX)),
+  ];
 }
 
 function ownNotice(credentials: Own, now: number): string | null {
@@ -65,9 +70,9 @@ function ownNotice(credentials: Own, now: number): string | null {
   return `peers and clients ${REJECTS_REPLICA}: ${fault}. ${now > ends ? remedy : 'Set the clock'}`;
 }
 
-/** True if a CA expires before the replica's own certificate, so that a renewal of that would not help. */
-function isOfAuthority({ own, ends }: Own): boolean {
-  return own !== null && ends < Date.parse(own.validTo);
+/** True if a CA expires no later than the replica's own certificate, so that a renewal of that would not help. */
+function isOfAuthority({ own, ends, signers = [] }: Own): boolean {
+  return own !== null && (ends < Date.parse(own.validTo) || firstExpiry(issuersOf([own], signers, ends) ?? []) <= ends);
 }
 
 function whose(credentials: Own): string {

@@ -4,6 +4,7 @@ import type { UplinkState } from '../../hub/site/uplink.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import type { Observation, PeerObservation } from '../../kv/driver/observation.js';
 import type { Load } from '../../net/connection-table.js';
+import type { FleetMember } from '../../rpc/fleet.js';
 import { METHODS } from '../../rpc/services.js';
 import type { AttachmentCounts } from '../attachments/service.js';
 import type { WebCounts } from '../web/web.js';
@@ -15,6 +16,8 @@ export interface Readings {
   readonly replica: Observation;
   /** Null if the replica has no hub. */
   readonly hub: UplinkState | null;
+  /** Empty at a restricted replica. */
+  readonly fleet?: readonly FleetMember[];
   readonly meter: Meter;
   readonly load: Load;
   readonly attachments: AttachmentCounts;
@@ -70,6 +73,24 @@ export const METRICS: readonly MetricKind[] = [
   ]),
   gauge('barista_certificates_end_seconds', 'Unix time at which the first certificate expires', ({ access }) =>
     seconds(access.certificatesEnd ?? null),
+  ),
+
+  gauge('barista_fleet_info', 'Always 1; the labels give the state and release of each member', ({ fleet = [] }) =>
+    fleet.map(({ id, state, release }) => [1, { member: id, state, release: release ?? 'unknown' }]),
+  ),
+  gauge('barista_fleet_notices', 'Notices of a member, by code', ({ fleet = [] }) =>
+    fleet.flatMap(({ id, notices }) =>
+      [...new Set(notices.map(({ code }) => code))].map(
+        (code): Sample => [notices.filter((it) => it.code === code).length, { member: id, code }],
+      ),
+    ),
+  ),
+  gauge('barista_fleet_heard_seconds', 'Unix time at which a member was last heard of', ofFleet('heardAt')),
+  gauge('barista_fleet_behind_seconds', 'Time for which a member has lacked writes', ofFleet('behindMs')),
+  gauge(
+    'barista_fleet_certificates_end_seconds',
+    "Unix time at which a member's certificate expires",
+    ofFleet('certificatesEnd'),
   ),
 
   counter(
@@ -371,4 +392,9 @@ function bucketsOf({ durations }: OperationStats, labels: Labels = {}): Sample[]
     return [upTo, { ...labels, le: `${BOUNDS_SECONDS[at] ?? '+Inf'}` }, '_bucket'];
   });
   return [...buckets, [durations.seconds, labels, '_sum'], [upTo, labels, '_count']];
+}
+
+function ofFleet(field: 'heardAt' | 'behindMs' | 'certificatesEnd'): MetricKind['read'] {
+  return ({ fleet = [] }) =>
+    fleet.flatMap(({ id, [field]: ms }): Sample[] => (ms === null ? [] : [[ms / 1_000, { member: id }]]));
 }

@@ -1,11 +1,14 @@
 import { createServer, type Server, type ServerResponse } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type Address, formatAddress } from '../../base/address.js';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { systemCodeOf } from '../../base/file-error.js';
 import type { Log } from '../../base/log.js';
+import { promised } from '../../base/outcome.js';
 import type { PostgresState } from '../../group/host/calls.js';
 import { DESCRIPTORS } from '../../net/descriptors.js';
 import { monotonicMs } from '../../net/system.js';
+import type { FleetMember } from '../../rpc/fleet.js';
 import type { RunningReplica } from '../replica.js';
 import { version } from '../version.js';
 import { diskUse } from './disk.js';
@@ -20,6 +23,7 @@ const CONNECTIONS_MAX = 64;
 const METHODS: readonly string[] = ['GET', 'HEAD', 'OPTIONS'];
 /** How long a client may take to send its request. */
 const REQUEST_MS_MAX = 10_000;
+const FLEET_MS_MAX = 1_000;
 const NOT_STARTED = 'it has not started yet';
 
 /** The address of the monitoring endpoint, and the replica that it reports on. */
@@ -123,7 +127,10 @@ export class MonitoringServer {
   async #metrics(): Promise<Page> {
     const readings = await this.#read();
     if (readings === null) return { status: 503, text: 'the replica has not started yet\n' };
-    return { status: 200, text: await this.#exporter.text(readings), type: this.#exporter.contentType };
+    // The table waits for a flush, and a stalled disk must not hide the other metrics.
+    const table = promised<readonly FleetMember[]>((done) => this.#replica?.fleet(done)).catch(() => []);
+    const fleet = await Promise.race([table, sleep(FLEET_MS_MAX, [], { ref: false })]);
+    return { status: 200, text: await this.#exporter.text({ fleet, ...readings }), type: this.#exporter.contentType };
   }
 
   async #ready(): Promise<Page> {

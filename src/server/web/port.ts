@@ -9,6 +9,7 @@ import type { Log } from '../../base/log.js';
 import { isLoopback } from '../../net/compression.js';
 import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
 import { listenAt } from '../../net/listen.js';
+import { endOfPem } from '../../net/tls/expiry.js';
 import { limitUpgrades, serveWithoutUpgrade } from '../../net/upgrade.js';
 import type { WebEndpoint } from './endpoint.js';
 import { HttpError, sendError } from './http.js';
@@ -98,6 +99,10 @@ export class WebPort {
     } catch (thrown) {
       this.#log.warn({}, `the web port keeps its certificate: ${messageOf(thrown)}`);
     }
+  }
+
+  certificateEnd(): number {
+    return endOfPem(this.#certificate?.cert);
   }
 
   close(): void {

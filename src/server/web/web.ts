@@ -101,6 +101,10 @@ export class Web {
     this.#url = url;
   }
 
+  certificateEnd(): number | undefined {
+    return this.#port?.certificateEnd();
+  }
+
   reloadCertificate(): void {
     this.#port?.reloadCertificate();
   }

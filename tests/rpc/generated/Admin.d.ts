@@ -17,6 +17,7 @@ import Concurrent = ttypes.Concurrent
 import TieBreak = ttypes.TieBreak
 import ClockKind = ttypes.ClockKind
 import HistoryKind = ttypes.HistoryKind
+import FleetState = ttypes.FleetState
 import Compression = ttypes.Compression
 import InspectionCall = ttypes.InspectionCall
 import LinkAsker = ttypes.LinkAsker
@@ -118,6 +119,13 @@ import ClusterTerms = ttypes.ClusterTerms
 import Resume = ttypes.Resume
 import StoreCursor = ttypes.StoreCursor
 import CompareRequest = ttypes.CompareRequest
+import Notice = ttypes.Notice
+import MemberFacts = ttypes.MemberFacts
+import PeerSighting = ttypes.PeerSighting
+import FleetRecord = ttypes.FleetRecord
+import FleetNews = ttypes.FleetNews
+import FleetMember = ttypes.FleetMember
+import FleetReply = ttypes.FleetReply
 import PullRequest = ttypes.PullRequest
 import PackedWrites = ttypes.PackedWrites
 import Standing = ttypes.Standing
@@ -371,6 +379,16 @@ declare class Client {
      * Passes a call on to a peer that is connected to this replica. Replicas up to 0.4.0 do not have this call.
      */
     inspect(request: InspectRequest, callback?: (error: ttypes.Failure, response: InspectReply)=>void): void;
+
+    /**
+     * Lists all members. Replicas up to 0.5.0 do not have this call.
+     */
+    fleet(request: EmptyMessage): Promise<FleetReply>;
+
+    /**
+     * Lists all members. Replicas up to 0.5.0 do not have this call.
+     */
+    fleet(request: EmptyMessage, callback?: (error: ttypes.Failure, response: FleetReply)=>void): void;
   }
 
 declare class Processor {
@@ -394,4 +412,5 @@ declare class Processor {
     process_checkAttachments(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_recordBackup(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_inspect(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_fleet(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
 }

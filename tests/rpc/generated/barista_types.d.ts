@@ -70,6 +70,13 @@ declare enum HistoryKind {
   WHOLE = 2,
 }
 
+declare enum FleetState {
+  CONNECTED = 1,
+  ABSENT = 2,
+  REVOKED = 3,
+  UNKNOWN = 4,
+}
+
 /**
  * The compression of bytes in a message.
  */
@@ -1114,6 +1121,84 @@ declare class CompareRequest {
   }
 
 /**
+ * A warning for the operator. Its code is stable, and its text is not.
+ */
+declare class Notice {
+    public code: string;
+    public text: string;
+
+      constructor(args?: { code: string; text: string; });
+  }
+
+/**
+ * A replica's statement about itself. The times of the fleet are Unix milliseconds.
+ */
+declare class MemberFacts {
+    public incarnation: Int64;
+    public release: string;
+    public certificatesEnd?: Int64;
+    public notices: Notice[];
+
+      constructor(args?: { incarnation: Int64; release: string; certificatesEnd?: Int64; notices: Notice[]; });
+  }
+
+/**
+ * A replica's statement about a linked peer.
+ */
+declare class PeerSighting {
+    public isConnected: boolean;
+    public lostAt?: Int64;
+    public behindSince?: Int64;
+
+      constructor(args?: { isConnected: boolean; lostAt?: Int64; behindSince?: Int64; });
+  }
+
+/**
+ * It has `facts` if the author is the subject, and else `sighting`. Of one author and subject, the highest version counts.
+ */
+declare class FleetRecord {
+    public author: string;
+    public subject: string;
+    public version: Int64;
+    public facts?: MemberFacts;
+    public sighting?: PeerSighting;
+
+      constructor(args?: { author: string; subject: string; version: Int64; facts?: MemberFacts; sighting?: PeerSighting; });
+  }
+
+/**
+ * Each process numbers the changes to its fleet records, from a random start.
+ */
+declare class FleetNews {
+    public upTo: Int64;
+    public received: Int64;
+    public records: FleetRecord[];
+
+      constructor(args?: { upTo: Int64; received: Int64; records: FleetRecord[]; });
+  }
+
+/**
+ * A row of `barista fleet`. An unknown value is absent.
+ */
+declare class FleetMember {
+    public id: string;
+    public state: FleetState;
+    public release?: string;
+    public heardAt?: Int64;
+    public behindMs?: Int64;
+    public certificatesEnd?: Int64;
+    public notices: Notice[];
+
+      constructor(args?: { id: string; state: FleetState; release?: string; heardAt?: Int64; behindMs?: Int64; certificatesEnd?: Int64; notices: Notice[]; });
+  }
+
+declare class FleetReply {
+    public members: FleetMember[];
+
+      constructor(args?: { members: FleetMember[]; });
+  }
+
+/**
  * One step of anti-entropy. The requester sends its state; the responder is stateless between steps.
  */
 declare class PullRequest {
@@ -1136,8 +1221,9 @@ declare class PullRequest {
     public compacted?: Int64;
     public compare?: CompareRequest;
     public wantsStarts?: boolean;
+    public fleet?: FleetNews;
 
-      constructor(args?: { terms: ClusterTerms; sender: Origin; recipient: string; seen: VectorEntry[]; resume?: Resume; store?: StoreCursor; report: boolean; clock: Int64; life: Int64; writesMax: number; bytesMax: number; outside: boolean; inflates?: boolean; reportHops?: number; edition?: number; ahead?: boolean; compacted?: Int64; compare?: CompareRequest; wantsStarts?: boolean; });
+      constructor(args?: { terms: ClusterTerms; sender: Origin; recipient: string; seen: VectorEntry[]; resume?: Resume; store?: StoreCursor; report: boolean; clock: Int64; life: Int64; writesMax: number; bytesMax: number; outside: boolean; inflates?: boolean; reportHops?: number; edition?: number; ahead?: boolean; compacted?: Int64; compare?: CompareRequest; wantsStarts?: boolean; fleet?: FleetNews; });
   }
 
 /**
@@ -1431,8 +1517,9 @@ declare class PullBatch {
     public reachesTarget?: boolean;
     public surveys?: Survey[];
     public surveyAnswers?: SurveyAnswer[];
+    public fleet?: FleetNews;
 
-      constructor(args?: { sender: Origin; resumed: boolean; writes: PackedWrites; seen: VectorEntry[]; more: boolean; standing: Standing; store?: StorePage; left?: Int64; report?: Report; replaced?: VectorEntry[]; edition?: number; number?: Int64; follows?: Int64; horizon?: Horizon; corrections?: Correction[]; comparison?: Comparison; starts?: OriginStarts[]; forks?: Fork[]; gaps?: Gap[]; wall?: WallReport; skip?: ClockSkip; startsDigest?: Int64; recovered?: RecoveredRuns[]; restrictions?: PackedWrites; stranded?: Int64; hasInspections?: boolean; target?: VectorEntry[]; reachesTarget?: boolean; surveys?: Survey[]; surveyAnswers?: SurveyAnswer[]; });
+      constructor(args?: { sender: Origin; resumed: boolean; writes: PackedWrites; seen: VectorEntry[]; more: boolean; standing: Standing; store?: StorePage; left?: Int64; report?: Report; replaced?: VectorEntry[]; edition?: number; number?: Int64; follows?: Int64; horizon?: Horizon; corrections?: Correction[]; comparison?: Comparison; starts?: OriginStarts[]; forks?: Fork[]; gaps?: Gap[]; wall?: WallReport; skip?: ClockSkip; startsDigest?: Int64; recovered?: RecoveredRuns[]; restrictions?: PackedWrites; stranded?: Int64; hasInspections?: boolean; target?: VectorEntry[]; reachesTarget?: boolean; surveys?: Survey[]; surveyAnswers?: SurveyAnswer[]; fleet?: FleetNews; });
   }
 
 declare class InspectionQuestion {
@@ -1630,8 +1717,9 @@ declare class StatusReply {
     public grants?: Grants;
     public clocks?: Clocks;
     public unclaimed?: VectorEntry[];
+    public noticeCodes?: string[];
 
-      constructor(args?: { origin: Origin; terms: ClusterTerms; seen: VectorEntry[]; writes: Int64; base: Int64; stable: Int64; waitsFor: Origin[]; retired: Origin[]; links: LinkStatus[]; lacks?: string[]; unmet?: string[]; notices?: string[]; open?: boolean; certificatesEnd?: Int64; horizon?: Horizon; web?: string; devices?: Int64; accepted?: Int64; user?: string; grants?: Grants; clocks?: Clocks; unclaimed?: VectorEntry[]; });
+      constructor(args?: { origin: Origin; terms: ClusterTerms; seen: VectorEntry[]; writes: Int64; base: Int64; stable: Int64; waitsFor: Origin[]; retired: Origin[]; links: LinkStatus[]; lacks?: string[]; unmet?: string[]; notices?: string[]; open?: boolean; certificatesEnd?: Int64; horizon?: Horizon; web?: string; devices?: Int64; accepted?: Int64; user?: string; grants?: Grants; clocks?: Clocks; unclaimed?: VectorEntry[]; noticeCodes?: string[]; });
   }
 
 /**

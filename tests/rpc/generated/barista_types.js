@@ -63,6 +63,16 @@ ttypes.HistoryKind = {
   '2' : 'WHOLE',
   'WHOLE' : 2
 };
+ttypes.FleetState = {
+  '1' : 'CONNECTED',
+  'CONNECTED' : 1,
+  '2' : 'ABSENT',
+  'ABSENT' : 2,
+  '3' : 'REVOKED',
+  'REVOKED' : 3,
+  '4' : 'UNKNOWN',
+  'UNKNOWN' : 4
+};
 ttypes.Compression = {
   '1' : 'NONE',
   'NONE' : 1,
@@ -8650,6 +8660,738 @@ const CompareRequest = module.exports.CompareRequest = class {
   }
 
 };
+const Notice = module.exports.Notice = class {
+  constructor(args) {
+    this.code = null;
+    this.text = null;
+    if (args) {
+      if (args.code !== undefined && args.code !== null) {
+        this.code = args.code;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field code is unset!');
+      }
+      if (args.text !== undefined && args.text !== null) {
+        this.text = args.text;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field text is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.code = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.text = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('Notice');
+    if (this.code !== null && this.code !== undefined) {
+      output.writeFieldBegin('code', Thrift.Type.STRING, 1);
+      output.writeString(this.code);
+      output.writeFieldEnd();
+    }
+    if (this.text !== null && this.text !== undefined) {
+      output.writeFieldBegin('text', Thrift.Type.STRING, 2);
+      output.writeString(this.text);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const MemberFacts = module.exports.MemberFacts = class {
+  constructor(args) {
+    this.incarnation = null;
+    this.release = null;
+    this.certificatesEnd = null;
+    this.notices = null;
+    if (args) {
+      if (args.incarnation !== undefined && args.incarnation !== null) {
+        this.incarnation = args.incarnation;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field incarnation is unset!');
+      }
+      if (args.release !== undefined && args.release !== null) {
+        this.release = args.release;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field release is unset!');
+      }
+      if (args.certificatesEnd !== undefined && args.certificatesEnd !== null) {
+        this.certificatesEnd = args.certificatesEnd;
+      }
+      if (args.notices !== undefined && args.notices !== null) {
+        this.notices = Thrift.copyList(args.notices, [ttypes.Notice]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field notices is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.incarnation = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.release = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.certificatesEnd = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.LIST) {
+          this.notices = [];
+          const _rtmp3246 = input.readListBegin();
+          const _size245 = _rtmp3246.size || 0;
+          for (let _i247 = 0; _i247 < _size245; ++_i247) {
+            let elem248 = null;
+            elem248 = new ttypes.Notice();
+            elem248.read(input);
+            this.notices.push(elem248);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('MemberFacts');
+    if (this.incarnation !== null && this.incarnation !== undefined) {
+      output.writeFieldBegin('incarnation', Thrift.Type.I64, 1);
+      output.writeI64(this.incarnation);
+      output.writeFieldEnd();
+    }
+    if (this.release !== null && this.release !== undefined) {
+      output.writeFieldBegin('release', Thrift.Type.STRING, 2);
+      output.writeString(this.release);
+      output.writeFieldEnd();
+    }
+    if (this.certificatesEnd !== null && this.certificatesEnd !== undefined) {
+      output.writeFieldBegin('certificatesEnd', Thrift.Type.I64, 3);
+      output.writeI64(this.certificatesEnd);
+      output.writeFieldEnd();
+    }
+    if (this.notices !== null && this.notices !== undefined) {
+      output.writeFieldBegin('notices', Thrift.Type.LIST, 4);
+      output.writeListBegin(Thrift.Type.STRUCT, this.notices.length);
+      for (let iter249 in this.notices) {
+        if (this.notices.hasOwnProperty(iter249)) {
+          iter249 = this.notices[iter249];
+          iter249.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const PeerSighting = module.exports.PeerSighting = class {
+  constructor(args) {
+    this.isConnected = null;
+    this.lostAt = null;
+    this.behindSince = null;
+    if (args) {
+      if (args.isConnected !== undefined && args.isConnected !== null) {
+        this.isConnected = args.isConnected;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field isConnected is unset!');
+      }
+      if (args.lostAt !== undefined && args.lostAt !== null) {
+        this.lostAt = args.lostAt;
+      }
+      if (args.behindSince !== undefined && args.behindSince !== null) {
+        this.behindSince = args.behindSince;
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.BOOL) {
+          this.isConnected = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.lostAt = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.behindSince = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('PeerSighting');
+    if (this.isConnected !== null && this.isConnected !== undefined) {
+      output.writeFieldBegin('isConnected', Thrift.Type.BOOL, 1);
+      output.writeBool(this.isConnected);
+      output.writeFieldEnd();
+    }
+    if (this.lostAt !== null && this.lostAt !== undefined) {
+      output.writeFieldBegin('lostAt', Thrift.Type.I64, 2);
+      output.writeI64(this.lostAt);
+      output.writeFieldEnd();
+    }
+    if (this.behindSince !== null && this.behindSince !== undefined) {
+      output.writeFieldBegin('behindSince', Thrift.Type.I64, 3);
+      output.writeI64(this.behindSince);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const FleetRecord = module.exports.FleetRecord = class {
+  constructor(args) {
+    this.author = null;
+    this.subject = null;
+    this.version = null;
+    this.facts = null;
+    this.sighting = null;
+    if (args) {
+      if (args.author !== undefined && args.author !== null) {
+        this.author = args.author;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field author is unset!');
+      }
+      if (args.subject !== undefined && args.subject !== null) {
+        this.subject = args.subject;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field subject is unset!');
+      }
+      if (args.version !== undefined && args.version !== null) {
+        this.version = args.version;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field version is unset!');
+      }
+      if (args.facts !== undefined && args.facts !== null) {
+        this.facts = new ttypes.MemberFacts(args.facts);
+      }
+      if (args.sighting !== undefined && args.sighting !== null) {
+        this.sighting = new ttypes.PeerSighting(args.sighting);
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.author = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.subject = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.version = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.facts = new ttypes.MemberFacts();
+          this.facts.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 5:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.sighting = new ttypes.PeerSighting();
+          this.sighting.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('FleetRecord');
+    if (this.author !== null && this.author !== undefined) {
+      output.writeFieldBegin('author', Thrift.Type.STRING, 1);
+      output.writeString(this.author);
+      output.writeFieldEnd();
+    }
+    if (this.subject !== null && this.subject !== undefined) {
+      output.writeFieldBegin('subject', Thrift.Type.STRING, 2);
+      output.writeString(this.subject);
+      output.writeFieldEnd();
+    }
+    if (this.version !== null && this.version !== undefined) {
+      output.writeFieldBegin('version', Thrift.Type.I64, 3);
+      output.writeI64(this.version);
+      output.writeFieldEnd();
+    }
+    if (this.facts !== null && this.facts !== undefined) {
+      output.writeFieldBegin('facts', Thrift.Type.STRUCT, 4);
+      this.facts.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.sighting !== null && this.sighting !== undefined) {
+      output.writeFieldBegin('sighting', Thrift.Type.STRUCT, 5);
+      this.sighting.write(output);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const FleetNews = module.exports.FleetNews = class {
+  constructor(args) {
+    this.upTo = null;
+    this.received = null;
+    this.records = null;
+    if (args) {
+      if (args.upTo !== undefined && args.upTo !== null) {
+        this.upTo = args.upTo;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field upTo is unset!');
+      }
+      if (args.received !== undefined && args.received !== null) {
+        this.received = args.received;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field received is unset!');
+      }
+      if (args.records !== undefined && args.records !== null) {
+        this.records = Thrift.copyList(args.records, [ttypes.FleetRecord]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field records is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.upTo = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.received = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.LIST) {
+          this.records = [];
+          const _rtmp3251 = input.readListBegin();
+          const _size250 = _rtmp3251.size || 0;
+          for (let _i252 = 0; _i252 < _size250; ++_i252) {
+            let elem253 = null;
+            elem253 = new ttypes.FleetRecord();
+            elem253.read(input);
+            this.records.push(elem253);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('FleetNews');
+    if (this.upTo !== null && this.upTo !== undefined) {
+      output.writeFieldBegin('upTo', Thrift.Type.I64, 1);
+      output.writeI64(this.upTo);
+      output.writeFieldEnd();
+    }
+    if (this.received !== null && this.received !== undefined) {
+      output.writeFieldBegin('received', Thrift.Type.I64, 2);
+      output.writeI64(this.received);
+      output.writeFieldEnd();
+    }
+    if (this.records !== null && this.records !== undefined) {
+      output.writeFieldBegin('records', Thrift.Type.LIST, 3);
+      output.writeListBegin(Thrift.Type.STRUCT, this.records.length);
+      for (let iter254 in this.records) {
+        if (this.records.hasOwnProperty(iter254)) {
+          iter254 = this.records[iter254];
+          iter254.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const FleetMember = module.exports.FleetMember = class {
+  constructor(args) {
+    this.id = null;
+    this.state = null;
+    this.release = null;
+    this.heardAt = null;
+    this.behindMs = null;
+    this.certificatesEnd = null;
+    this.notices = null;
+    if (args) {
+      if (args.id !== undefined && args.id !== null) {
+        this.id = args.id;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field id is unset!');
+      }
+      if (args.state !== undefined && args.state !== null) {
+        this.state = args.state;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field state is unset!');
+      }
+      if (args.release !== undefined && args.release !== null) {
+        this.release = args.release;
+      }
+      if (args.heardAt !== undefined && args.heardAt !== null) {
+        this.heardAt = args.heardAt;
+      }
+      if (args.behindMs !== undefined && args.behindMs !== null) {
+        this.behindMs = args.behindMs;
+      }
+      if (args.certificatesEnd !== undefined && args.certificatesEnd !== null) {
+        this.certificatesEnd = args.certificatesEnd;
+      }
+      if (args.notices !== undefined && args.notices !== null) {
+        this.notices = Thrift.copyList(args.notices, [ttypes.Notice]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field notices is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.id = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I32) {
+          this.state = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.STRING) {
+          this.release = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.I64) {
+          this.heardAt = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 5:
+        if (ftype == Thrift.Type.I64) {
+          this.behindMs = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 6:
+        if (ftype == Thrift.Type.I64) {
+          this.certificatesEnd = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 7:
+        if (ftype == Thrift.Type.LIST) {
+          this.notices = [];
+          const _rtmp3256 = input.readListBegin();
+          const _size255 = _rtmp3256.size || 0;
+          for (let _i257 = 0; _i257 < _size255; ++_i257) {
+            let elem258 = null;
+            elem258 = new ttypes.Notice();
+            elem258.read(input);
+            this.notices.push(elem258);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('FleetMember');
+    if (this.id !== null && this.id !== undefined) {
+      output.writeFieldBegin('id', Thrift.Type.STRING, 1);
+      output.writeString(this.id);
+      output.writeFieldEnd();
+    }
+    if (this.state !== null && this.state !== undefined) {
+      output.writeFieldBegin('state', Thrift.Type.I32, 2);
+      output.writeI32(this.state);
+      output.writeFieldEnd();
+    }
+    if (this.release !== null && this.release !== undefined) {
+      output.writeFieldBegin('release', Thrift.Type.STRING, 3);
+      output.writeString(this.release);
+      output.writeFieldEnd();
+    }
+    if (this.heardAt !== null && this.heardAt !== undefined) {
+      output.writeFieldBegin('heardAt', Thrift.Type.I64, 4);
+      output.writeI64(this.heardAt);
+      output.writeFieldEnd();
+    }
+    if (this.behindMs !== null && this.behindMs !== undefined) {
+      output.writeFieldBegin('behindMs', Thrift.Type.I64, 5);
+      output.writeI64(this.behindMs);
+      output.writeFieldEnd();
+    }
+    if (this.certificatesEnd !== null && this.certificatesEnd !== undefined) {
+      output.writeFieldBegin('certificatesEnd', Thrift.Type.I64, 6);
+      output.writeI64(this.certificatesEnd);
+      output.writeFieldEnd();
+    }
+    if (this.notices !== null && this.notices !== undefined) {
+      output.writeFieldBegin('notices', Thrift.Type.LIST, 7);
+      output.writeListBegin(Thrift.Type.STRUCT, this.notices.length);
+      for (let iter259 in this.notices) {
+        if (this.notices.hasOwnProperty(iter259)) {
+          iter259 = this.notices[iter259];
+          iter259.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const FleetReply = module.exports.FleetReply = class {
+  constructor(args) {
+    this.members = null;
+    if (args) {
+      if (args.members !== undefined && args.members !== null) {
+        this.members = Thrift.copyList(args.members, [ttypes.FleetMember]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field members is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.LIST) {
+          this.members = [];
+          const _rtmp3261 = input.readListBegin();
+          const _size260 = _rtmp3261.size || 0;
+          for (let _i262 = 0; _i262 < _size260; ++_i262) {
+            let elem263 = null;
+            elem263 = new ttypes.FleetMember();
+            elem263.read(input);
+            this.members.push(elem263);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 0:
+          input.skip(ftype);
+          break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('FleetReply');
+    if (this.members !== null && this.members !== undefined) {
+      output.writeFieldBegin('members', Thrift.Type.LIST, 1);
+      output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
+      for (let iter264 in this.members) {
+        if (this.members.hasOwnProperty(iter264)) {
+          iter264 = this.members[iter264];
+          iter264.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const PullRequest = module.exports.PullRequest = class {
   constructor(args) {
     this.terms = null;
@@ -8671,6 +9413,7 @@ const PullRequest = module.exports.PullRequest = class {
     this.compacted = null;
     this.compare = null;
     this.wantsStarts = null;
+    this.fleet = null;
     if (args) {
       if (args.terms !== undefined && args.terms !== null) {
         this.terms = new ttypes.ClusterTerms(args.terms);
@@ -8749,6 +9492,9 @@ const PullRequest = module.exports.PullRequest = class {
       if (args.wantsStarts !== undefined && args.wantsStarts !== null) {
         this.wantsStarts = args.wantsStarts;
       }
+      if (args.fleet !== undefined && args.fleet !== null) {
+        this.fleet = new ttypes.FleetNews(args.fleet);
+      }
     }
   }
 
@@ -8788,13 +9534,13 @@ const PullRequest = module.exports.PullRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3246 = input.readListBegin();
-          const _size245 = _rtmp3246.size || 0;
-          for (let _i247 = 0; _i247 < _size245; ++_i247) {
-            let elem248 = null;
-            elem248 = new ttypes.VectorEntry();
-            elem248.read(input);
-            this.seen.push(elem248);
+          const _rtmp3266 = input.readListBegin();
+          const _size265 = _rtmp3266.size || 0;
+          for (let _i267 = 0; _i267 < _size265; ++_i267) {
+            let elem268 = null;
+            elem268 = new ttypes.VectorEntry();
+            elem268.read(input);
+            this.seen.push(elem268);
           }
           input.readListEnd();
         } else {
@@ -8909,6 +9655,14 @@ const PullRequest = module.exports.PullRequest = class {
           input.skip(ftype);
         }
         break;
+        case 40:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.fleet = new ttypes.FleetNews();
+          this.fleet.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -8938,10 +9692,10 @@ const PullRequest = module.exports.PullRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter249 in this.seen) {
-        if (this.seen.hasOwnProperty(iter249)) {
-          iter249 = this.seen[iter249];
-          iter249.write(output);
+      for (let iter269 in this.seen) {
+        if (this.seen.hasOwnProperty(iter269)) {
+          iter269 = this.seen[iter269];
+          iter269.write(output);
         }
       }
       output.writeListEnd();
@@ -9020,6 +9774,11 @@ const PullRequest = module.exports.PullRequest = class {
     if (this.wantsStarts !== null && this.wantsStarts !== undefined) {
       output.writeFieldBegin('wantsStarts', Thrift.Type.BOOL, 19);
       output.writeBool(this.wantsStarts);
+      output.writeFieldEnd();
+    }
+    if (this.fleet !== null && this.fleet !== undefined) {
+      output.writeFieldBegin('fleet', Thrift.Type.STRUCT, 40);
+      this.fleet.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -9346,13 +10105,13 @@ const StorePage = module.exports.StorePage = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.vector = [];
-          const _rtmp3251 = input.readListBegin();
-          const _size250 = _rtmp3251.size || 0;
-          for (let _i252 = 0; _i252 < _size250; ++_i252) {
-            let elem253 = null;
-            elem253 = new ttypes.VectorEntry();
-            elem253.read(input);
-            this.vector.push(elem253);
+          const _rtmp3271 = input.readListBegin();
+          const _size270 = _rtmp3271.size || 0;
+          for (let _i272 = 0; _i272 < _size270; ++_i272) {
+            let elem273 = null;
+            elem273 = new ttypes.VectorEntry();
+            elem273.read(input);
+            this.vector.push(elem273);
           }
           input.readListEnd();
         } else {
@@ -9384,13 +10143,13 @@ const StorePage = module.exports.StorePage = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.forgotten = [];
-          const _rtmp3255 = input.readListBegin();
-          const _size254 = _rtmp3255.size || 0;
-          for (let _i256 = 0; _i256 < _size254; ++_i256) {
-            let elem257 = null;
-            elem257 = new ttypes.VectorEntry();
-            elem257.read(input);
-            this.forgotten.push(elem257);
+          const _rtmp3275 = input.readListBegin();
+          const _size274 = _rtmp3275.size || 0;
+          for (let _i276 = 0; _i276 < _size274; ++_i276) {
+            let elem277 = null;
+            elem277 = new ttypes.VectorEntry();
+            elem277.read(input);
+            this.forgotten.push(elem277);
           }
           input.readListEnd();
         } else {
@@ -9400,13 +10159,13 @@ const StorePage = module.exports.StorePage = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.lost = [];
-          const _rtmp3259 = input.readListBegin();
-          const _size258 = _rtmp3259.size || 0;
-          for (let _i260 = 0; _i260 < _size258; ++_i260) {
-            let elem261 = null;
-            elem261 = new ttypes.Conflict();
-            elem261.read(input);
-            this.lost.push(elem261);
+          const _rtmp3279 = input.readListBegin();
+          const _size278 = _rtmp3279.size || 0;
+          for (let _i280 = 0; _i280 < _size278; ++_i280) {
+            let elem281 = null;
+            elem281 = new ttypes.Conflict();
+            elem281.read(input);
+            this.lost.push(elem281);
           }
           input.readListEnd();
         } else {
@@ -9416,13 +10175,13 @@ const StorePage = module.exports.StorePage = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.merged = [];
-          const _rtmp3263 = input.readListBegin();
-          const _size262 = _rtmp3263.size || 0;
-          for (let _i264 = 0; _i264 < _size262; ++_i264) {
-            let elem265 = null;
-            elem265 = new ttypes.VectorEntry();
-            elem265.read(input);
-            this.merged.push(elem265);
+          const _rtmp3283 = input.readListBegin();
+          const _size282 = _rtmp3283.size || 0;
+          for (let _i284 = 0; _i284 < _size282; ++_i284) {
+            let elem285 = null;
+            elem285 = new ttypes.VectorEntry();
+            elem285.read(input);
+            this.merged.push(elem285);
           }
           input.readListEnd();
         } else {
@@ -9448,10 +10207,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.vector !== null && this.vector !== undefined) {
       output.writeFieldBegin('vector', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.vector.length);
-      for (let iter266 in this.vector) {
-        if (this.vector.hasOwnProperty(iter266)) {
-          iter266 = this.vector[iter266];
-          iter266.write(output);
+      for (let iter286 in this.vector) {
+        if (this.vector.hasOwnProperty(iter286)) {
+          iter286 = this.vector[iter286];
+          iter286.write(output);
         }
       }
       output.writeListEnd();
@@ -9475,10 +10234,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.forgotten !== null && this.forgotten !== undefined) {
       output.writeFieldBegin('forgotten', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.forgotten.length);
-      for (let iter267 in this.forgotten) {
-        if (this.forgotten.hasOwnProperty(iter267)) {
-          iter267 = this.forgotten[iter267];
-          iter267.write(output);
+      for (let iter287 in this.forgotten) {
+        if (this.forgotten.hasOwnProperty(iter287)) {
+          iter287 = this.forgotten[iter287];
+          iter287.write(output);
         }
       }
       output.writeListEnd();
@@ -9487,10 +10246,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.lost !== null && this.lost !== undefined) {
       output.writeFieldBegin('lost', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.lost.length);
-      for (let iter268 in this.lost) {
-        if (this.lost.hasOwnProperty(iter268)) {
-          iter268 = this.lost[iter268];
-          iter268.write(output);
+      for (let iter288 in this.lost) {
+        if (this.lost.hasOwnProperty(iter288)) {
+          iter288 = this.lost[iter288];
+          iter288.write(output);
         }
       }
       output.writeListEnd();
@@ -9499,10 +10258,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.merged !== null && this.merged !== undefined) {
       output.writeFieldBegin('merged', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.merged.length);
-      for (let iter269 in this.merged) {
-        if (this.merged.hasOwnProperty(iter269)) {
-          iter269 = this.merged[iter269];
-          iter269.write(output);
+      for (let iter289 in this.merged) {
+        if (this.merged.hasOwnProperty(iter289)) {
+          iter289 = this.merged[iter289];
+          iter289.write(output);
         }
       }
       output.writeListEnd();
@@ -9829,13 +10588,13 @@ const Restamping = module.exports.Restamping = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.runs = [];
-          const _rtmp3271 = input.readListBegin();
-          const _size270 = _rtmp3271.size || 0;
-          for (let _i272 = 0; _i272 < _size270; ++_i272) {
-            let elem273 = null;
-            elem273 = new ttypes.RestampedRun();
-            elem273.read(input);
-            this.runs.push(elem273);
+          const _rtmp3291 = input.readListBegin();
+          const _size290 = _rtmp3291.size || 0;
+          for (let _i292 = 0; _i292 < _size290; ++_i292) {
+            let elem293 = null;
+            elem293 = new ttypes.RestampedRun();
+            elem293.read(input);
+            this.runs.push(elem293);
           }
           input.readListEnd();
         } else {
@@ -9845,13 +10604,13 @@ const Restamping = module.exports.Restamping = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.shifts = [];
-          const _rtmp3275 = input.readListBegin();
-          const _size274 = _rtmp3275.size || 0;
-          for (let _i276 = 0; _i276 < _size274; ++_i276) {
-            let elem277 = null;
-            elem277 = new ttypes.RangeShift();
-            elem277.read(input);
-            this.shifts.push(elem277);
+          const _rtmp3295 = input.readListBegin();
+          const _size294 = _rtmp3295.size || 0;
+          for (let _i296 = 0; _i296 < _size294; ++_i296) {
+            let elem297 = null;
+            elem297 = new ttypes.RangeShift();
+            elem297.read(input);
+            this.shifts.push(elem297);
           }
           input.readListEnd();
         } else {
@@ -9882,10 +10641,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.runs !== null && this.runs !== undefined) {
       output.writeFieldBegin('runs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.runs.length);
-      for (let iter278 in this.runs) {
-        if (this.runs.hasOwnProperty(iter278)) {
-          iter278 = this.runs[iter278];
-          iter278.write(output);
+      for (let iter298 in this.runs) {
+        if (this.runs.hasOwnProperty(iter298)) {
+          iter298 = this.runs[iter298];
+          iter298.write(output);
         }
       }
       output.writeListEnd();
@@ -9894,10 +10653,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.shifts !== null && this.shifts !== undefined) {
       output.writeFieldBegin('shifts', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.shifts.length);
-      for (let iter279 in this.shifts) {
-        if (this.shifts.hasOwnProperty(iter279)) {
-          iter279 = this.shifts[iter279];
-          iter279.write(output);
+      for (let iter299 in this.shifts) {
+        if (this.shifts.hasOwnProperty(iter299)) {
+          iter299 = this.shifts[iter299];
+          iter299.write(output);
         }
       }
       output.writeListEnd();
@@ -10770,13 +11529,13 @@ const Report = module.exports.Report = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.attestations = [];
-          const _rtmp3281 = input.readListBegin();
-          const _size280 = _rtmp3281.size || 0;
-          for (let _i282 = 0; _i282 < _size280; ++_i282) {
-            let elem283 = null;
-            elem283 = new ttypes.Attestation();
-            elem283.read(input);
-            this.attestations.push(elem283);
+          const _rtmp3301 = input.readListBegin();
+          const _size300 = _rtmp3301.size || 0;
+          for (let _i302 = 0; _i302 < _size300; ++_i302) {
+            let elem303 = null;
+            elem303 = new ttypes.Attestation();
+            elem303.read(input);
+            this.attestations.push(elem303);
           }
           input.readListEnd();
         } else {
@@ -10786,13 +11545,13 @@ const Report = module.exports.Report = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3285 = input.readListBegin();
-          const _size284 = _rtmp3285.size || 0;
-          for (let _i286 = 0; _i286 < _size284; ++_i286) {
-            let elem287 = null;
-            elem287 = new ttypes.Origin();
-            elem287.read(input);
-            this.retired.push(elem287);
+          const _rtmp3305 = input.readListBegin();
+          const _size304 = _rtmp3305.size || 0;
+          for (let _i306 = 0; _i306 < _size304; ++_i306) {
+            let elem307 = null;
+            elem307 = new ttypes.Origin();
+            elem307.read(input);
+            this.retired.push(elem307);
           }
           input.readListEnd();
         } else {
@@ -10813,10 +11572,10 @@ const Report = module.exports.Report = class {
     if (this.attestations !== null && this.attestations !== undefined) {
       output.writeFieldBegin('attestations', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.attestations.length);
-      for (let iter288 in this.attestations) {
-        if (this.attestations.hasOwnProperty(iter288)) {
-          iter288 = this.attestations[iter288];
-          iter288.write(output);
+      for (let iter308 in this.attestations) {
+        if (this.attestations.hasOwnProperty(iter308)) {
+          iter308 = this.attestations[iter308];
+          iter308.write(output);
         }
       }
       output.writeListEnd();
@@ -10825,10 +11584,10 @@ const Report = module.exports.Report = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter289 in this.retired) {
-        if (this.retired.hasOwnProperty(iter289)) {
-          iter289 = this.retired[iter289];
-          iter289.write(output);
+      for (let iter309 in this.retired) {
+        if (this.retired.hasOwnProperty(iter309)) {
+          iter309 = this.retired[iter309];
+          iter309.write(output);
         }
       }
       output.writeListEnd();
@@ -10882,13 +11641,13 @@ const Survey = module.exports.Survey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3291 = input.readListBegin();
-          const _size290 = _rtmp3291.size || 0;
-          for (let _i292 = 0; _i292 < _size290; ++_i292) {
-            let elem293 = null;
-            elem293 = new ttypes.VectorEntry();
-            elem293.read(input);
-            this.writes.push(elem293);
+          const _rtmp3311 = input.readListBegin();
+          const _size310 = _rtmp3311.size || 0;
+          for (let _i312 = 0; _i312 < _size310; ++_i312) {
+            let elem313 = null;
+            elem313 = new ttypes.VectorEntry();
+            elem313.read(input);
+            this.writes.push(elem313);
           }
           input.readListEnd();
         } else {
@@ -10898,13 +11657,13 @@ const Survey = module.exports.Survey = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.whole = [];
-          const _rtmp3295 = input.readListBegin();
-          const _size294 = _rtmp3295.size || 0;
-          for (let _i296 = 0; _i296 < _size294; ++_i296) {
-            let elem297 = null;
-            elem297 = new ttypes.VectorEntry();
-            elem297.read(input);
-            this.whole.push(elem297);
+          const _rtmp3315 = input.readListBegin();
+          const _size314 = _rtmp3315.size || 0;
+          for (let _i316 = 0; _i316 < _size314; ++_i316) {
+            let elem317 = null;
+            elem317 = new ttypes.VectorEntry();
+            elem317.read(input);
+            this.whole.push(elem317);
           }
           input.readListEnd();
         } else {
@@ -10930,10 +11689,10 @@ const Survey = module.exports.Survey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter298 in this.writes) {
-        if (this.writes.hasOwnProperty(iter298)) {
-          iter298 = this.writes[iter298];
-          iter298.write(output);
+      for (let iter318 in this.writes) {
+        if (this.writes.hasOwnProperty(iter318)) {
+          iter318 = this.writes[iter318];
+          iter318.write(output);
         }
       }
       output.writeListEnd();
@@ -10942,10 +11701,10 @@ const Survey = module.exports.Survey = class {
     if (this.whole !== null && this.whole !== undefined) {
       output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter299 in this.whole) {
-        if (this.whole.hasOwnProperty(iter299)) {
-          iter299 = this.whole[iter299];
-          iter299.write(output);
+      for (let iter319 in this.whole) {
+        if (this.whole.hasOwnProperty(iter319)) {
+          iter319 = this.whole[iter319];
+          iter319.write(output);
         }
       }
       output.writeListEnd();
@@ -11013,13 +11772,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.holds = [];
-          const _rtmp3301 = input.readListBegin();
-          const _size300 = _rtmp3301.size || 0;
-          for (let _i302 = 0; _i302 < _size300; ++_i302) {
-            let elem303 = null;
-            elem303 = new ttypes.VectorEntry();
-            elem303.read(input);
-            this.holds.push(elem303);
+          const _rtmp3321 = input.readListBegin();
+          const _size320 = _rtmp3321.size || 0;
+          for (let _i322 = 0; _i322 < _size320; ++_i322) {
+            let elem323 = null;
+            elem323 = new ttypes.VectorEntry();
+            elem323.read(input);
+            this.holds.push(elem323);
           }
           input.readListEnd();
         } else {
@@ -11029,13 +11788,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.beyond = [];
-          const _rtmp3305 = input.readListBegin();
-          const _size304 = _rtmp3305.size || 0;
-          for (let _i306 = 0; _i306 < _size304; ++_i306) {
-            let elem307 = null;
-            elem307 = new ttypes.VectorEntry();
-            elem307.read(input);
-            this.beyond.push(elem307);
+          const _rtmp3325 = input.readListBegin();
+          const _size324 = _rtmp3325.size || 0;
+          for (let _i326 = 0; _i326 < _size324; ++_i326) {
+            let elem327 = null;
+            elem327 = new ttypes.VectorEntry();
+            elem327.read(input);
+            this.beyond.push(elem327);
           }
           input.readListEnd();
         } else {
@@ -11066,10 +11825,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.holds !== null && this.holds !== undefined) {
       output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter308 in this.holds) {
-        if (this.holds.hasOwnProperty(iter308)) {
-          iter308 = this.holds[iter308];
-          iter308.write(output);
+      for (let iter328 in this.holds) {
+        if (this.holds.hasOwnProperty(iter328)) {
+          iter328 = this.holds[iter328];
+          iter328.write(output);
         }
       }
       output.writeListEnd();
@@ -11078,10 +11837,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.beyond !== null && this.beyond !== undefined) {
       output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter309 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter309)) {
-          iter309 = this.beyond[iter309];
-          iter309.write(output);
+      for (let iter329 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter329)) {
+          iter329 = this.beyond[iter329];
+          iter329.write(output);
         }
       }
       output.writeListEnd();
@@ -11125,6 +11884,7 @@ const PullBatch = module.exports.PullBatch = class {
     this.reachesTarget = null;
     this.surveys = null;
     this.surveyAnswers = null;
+    this.fleet = null;
     if (args) {
       if (args.sender !== undefined && args.sender !== null) {
         this.sender = new ttypes.Origin(args.sender);
@@ -11228,6 +11988,9 @@ const PullBatch = module.exports.PullBatch = class {
       if (args.surveyAnswers !== undefined && args.surveyAnswers !== null) {
         this.surveyAnswers = Thrift.copyList(args.surveyAnswers, [ttypes.SurveyAnswer]);
       }
+      if (args.fleet !== undefined && args.fleet !== null) {
+        this.fleet = new ttypes.FleetNews(args.fleet);
+      }
     }
   }
 
@@ -11267,13 +12030,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3311 = input.readListBegin();
-          const _size310 = _rtmp3311.size || 0;
-          for (let _i312 = 0; _i312 < _size310; ++_i312) {
-            let elem313 = null;
-            elem313 = new ttypes.VectorEntry();
-            elem313.read(input);
-            this.seen.push(elem313);
+          const _rtmp3331 = input.readListBegin();
+          const _size330 = _rtmp3331.size || 0;
+          for (let _i332 = 0; _i332 < _size330; ++_i332) {
+            let elem333 = null;
+            elem333 = new ttypes.VectorEntry();
+            elem333.read(input);
+            this.seen.push(elem333);
           }
           input.readListEnd();
         } else {
@@ -11321,13 +12084,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3315 = input.readListBegin();
-          const _size314 = _rtmp3315.size || 0;
-          for (let _i316 = 0; _i316 < _size314; ++_i316) {
-            let elem317 = null;
-            elem317 = new ttypes.VectorEntry();
-            elem317.read(input);
-            this.replaced.push(elem317);
+          const _rtmp3335 = input.readListBegin();
+          const _size334 = _rtmp3335.size || 0;
+          for (let _i336 = 0; _i336 < _size334; ++_i336) {
+            let elem337 = null;
+            elem337 = new ttypes.VectorEntry();
+            elem337.read(input);
+            this.replaced.push(elem337);
           }
           input.readListEnd();
         } else {
@@ -11366,13 +12129,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3319 = input.readListBegin();
-          const _size318 = _rtmp3319.size || 0;
-          for (let _i320 = 0; _i320 < _size318; ++_i320) {
-            let elem321 = null;
-            elem321 = new ttypes.Correction();
-            elem321.read(input);
-            this.corrections.push(elem321);
+          const _rtmp3339 = input.readListBegin();
+          const _size338 = _rtmp3339.size || 0;
+          for (let _i340 = 0; _i340 < _size338; ++_i340) {
+            let elem341 = null;
+            elem341 = new ttypes.Correction();
+            elem341.read(input);
+            this.corrections.push(elem341);
           }
           input.readListEnd();
         } else {
@@ -11390,13 +12153,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3323 = input.readListBegin();
-          const _size322 = _rtmp3323.size || 0;
-          for (let _i324 = 0; _i324 < _size322; ++_i324) {
-            let elem325 = null;
-            elem325 = new ttypes.OriginStarts();
-            elem325.read(input);
-            this.starts.push(elem325);
+          const _rtmp3343 = input.readListBegin();
+          const _size342 = _rtmp3343.size || 0;
+          for (let _i344 = 0; _i344 < _size342; ++_i344) {
+            let elem345 = null;
+            elem345 = new ttypes.OriginStarts();
+            elem345.read(input);
+            this.starts.push(elem345);
           }
           input.readListEnd();
         } else {
@@ -11406,13 +12169,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 19:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3327 = input.readListBegin();
-          const _size326 = _rtmp3327.size || 0;
-          for (let _i328 = 0; _i328 < _size326; ++_i328) {
-            let elem329 = null;
-            elem329 = new ttypes.Fork();
-            elem329.read(input);
-            this.forks.push(elem329);
+          const _rtmp3347 = input.readListBegin();
+          const _size346 = _rtmp3347.size || 0;
+          for (let _i348 = 0; _i348 < _size346; ++_i348) {
+            let elem349 = null;
+            elem349 = new ttypes.Fork();
+            elem349.read(input);
+            this.forks.push(elem349);
           }
           input.readListEnd();
         } else {
@@ -11422,13 +12185,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 20:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3331 = input.readListBegin();
-          const _size330 = _rtmp3331.size || 0;
-          for (let _i332 = 0; _i332 < _size330; ++_i332) {
-            let elem333 = null;
-            elem333 = new ttypes.Gap();
-            elem333.read(input);
-            this.gaps.push(elem333);
+          const _rtmp3351 = input.readListBegin();
+          const _size350 = _rtmp3351.size || 0;
+          for (let _i352 = 0; _i352 < _size350; ++_i352) {
+            let elem353 = null;
+            elem353 = new ttypes.Gap();
+            elem353.read(input);
+            this.gaps.push(elem353);
           }
           input.readListEnd();
         } else {
@@ -11461,13 +12224,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 24:
         if (ftype == Thrift.Type.LIST) {
           this.recovered = [];
-          const _rtmp3335 = input.readListBegin();
-          const _size334 = _rtmp3335.size || 0;
-          for (let _i336 = 0; _i336 < _size334; ++_i336) {
-            let elem337 = null;
-            elem337 = new ttypes.RecoveredRuns();
-            elem337.read(input);
-            this.recovered.push(elem337);
+          const _rtmp3355 = input.readListBegin();
+          const _size354 = _rtmp3355.size || 0;
+          for (let _i356 = 0; _i356 < _size354; ++_i356) {
+            let elem357 = null;
+            elem357 = new ttypes.RecoveredRuns();
+            elem357.read(input);
+            this.recovered.push(elem357);
           }
           input.readListEnd();
         } else {
@@ -11499,13 +12262,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 28:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3339 = input.readListBegin();
-          const _size338 = _rtmp3339.size || 0;
-          for (let _i340 = 0; _i340 < _size338; ++_i340) {
-            let elem341 = null;
-            elem341 = new ttypes.VectorEntry();
-            elem341.read(input);
-            this.target.push(elem341);
+          const _rtmp3359 = input.readListBegin();
+          const _size358 = _rtmp3359.size || 0;
+          for (let _i360 = 0; _i360 < _size358; ++_i360) {
+            let elem361 = null;
+            elem361 = new ttypes.VectorEntry();
+            elem361.read(input);
+            this.target.push(elem361);
           }
           input.readListEnd();
         } else {
@@ -11522,13 +12285,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 30:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3343 = input.readListBegin();
-          const _size342 = _rtmp3343.size || 0;
-          for (let _i344 = 0; _i344 < _size342; ++_i344) {
-            let elem345 = null;
-            elem345 = new ttypes.Survey();
-            elem345.read(input);
-            this.surveys.push(elem345);
+          const _rtmp3363 = input.readListBegin();
+          const _size362 = _rtmp3363.size || 0;
+          for (let _i364 = 0; _i364 < _size362; ++_i364) {
+            let elem365 = null;
+            elem365 = new ttypes.Survey();
+            elem365.read(input);
+            this.surveys.push(elem365);
           }
           input.readListEnd();
         } else {
@@ -11538,15 +12301,23 @@ const PullBatch = module.exports.PullBatch = class {
         case 31:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3347 = input.readListBegin();
-          const _size346 = _rtmp3347.size || 0;
-          for (let _i348 = 0; _i348 < _size346; ++_i348) {
-            let elem349 = null;
-            elem349 = new ttypes.SurveyAnswer();
-            elem349.read(input);
-            this.surveyAnswers.push(elem349);
+          const _rtmp3367 = input.readListBegin();
+          const _size366 = _rtmp3367.size || 0;
+          for (let _i368 = 0; _i368 < _size366; ++_i368) {
+            let elem369 = null;
+            elem369 = new ttypes.SurveyAnswer();
+            elem369.read(input);
+            this.surveyAnswers.push(elem369);
           }
           input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 40:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.fleet = new ttypes.FleetNews();
+          this.fleet.read(input);
         } else {
           input.skip(ftype);
         }
@@ -11580,10 +12351,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter350 in this.seen) {
-        if (this.seen.hasOwnProperty(iter350)) {
-          iter350 = this.seen[iter350];
-          iter350.write(output);
+      for (let iter370 in this.seen) {
+        if (this.seen.hasOwnProperty(iter370)) {
+          iter370 = this.seen[iter370];
+          iter370.write(output);
         }
       }
       output.writeListEnd();
@@ -11617,10 +12388,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter351 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter351)) {
-          iter351 = this.replaced[iter351];
-          iter351.write(output);
+      for (let iter371 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter371)) {
+          iter371 = this.replaced[iter371];
+          iter371.write(output);
         }
       }
       output.writeListEnd();
@@ -11649,10 +12420,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter352 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter352)) {
-          iter352 = this.corrections[iter352];
-          iter352.write(output);
+      for (let iter372 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter372)) {
+          iter372 = this.corrections[iter372];
+          iter372.write(output);
         }
       }
       output.writeListEnd();
@@ -11666,10 +12437,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter353 in this.starts) {
-        if (this.starts.hasOwnProperty(iter353)) {
-          iter353 = this.starts[iter353];
-          iter353.write(output);
+      for (let iter373 in this.starts) {
+        if (this.starts.hasOwnProperty(iter373)) {
+          iter373 = this.starts[iter373];
+          iter373.write(output);
         }
       }
       output.writeListEnd();
@@ -11678,10 +12449,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 19);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter354 in this.forks) {
-        if (this.forks.hasOwnProperty(iter354)) {
-          iter354 = this.forks[iter354];
-          iter354.write(output);
+      for (let iter374 in this.forks) {
+        if (this.forks.hasOwnProperty(iter374)) {
+          iter374 = this.forks[iter374];
+          iter374.write(output);
         }
       }
       output.writeListEnd();
@@ -11690,10 +12461,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 20);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter355 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter355)) {
-          iter355 = this.gaps[iter355];
-          iter355.write(output);
+      for (let iter375 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter375)) {
+          iter375 = this.gaps[iter375];
+          iter375.write(output);
         }
       }
       output.writeListEnd();
@@ -11717,10 +12488,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.recovered !== null && this.recovered !== undefined) {
       output.writeFieldBegin('recovered', Thrift.Type.LIST, 24);
       output.writeListBegin(Thrift.Type.STRUCT, this.recovered.length);
-      for (let iter356 in this.recovered) {
-        if (this.recovered.hasOwnProperty(iter356)) {
-          iter356 = this.recovered[iter356];
-          iter356.write(output);
+      for (let iter376 in this.recovered) {
+        if (this.recovered.hasOwnProperty(iter376)) {
+          iter376 = this.recovered[iter376];
+          iter376.write(output);
         }
       }
       output.writeListEnd();
@@ -11744,10 +12515,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 28);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter357 in this.target) {
-        if (this.target.hasOwnProperty(iter357)) {
-          iter357 = this.target[iter357];
-          iter357.write(output);
+      for (let iter377 in this.target) {
+        if (this.target.hasOwnProperty(iter377)) {
+          iter377 = this.target[iter377];
+          iter377.write(output);
         }
       }
       output.writeListEnd();
@@ -11761,10 +12532,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 30);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter358 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter358)) {
-          iter358 = this.surveys[iter358];
-          iter358.write(output);
+      for (let iter378 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter378)) {
+          iter378 = this.surveys[iter378];
+          iter378.write(output);
         }
       }
       output.writeListEnd();
@@ -11773,13 +12544,18 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 31);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter359 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter359)) {
-          iter359 = this.surveyAnswers[iter359];
-          iter359.write(output);
+      for (let iter379 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter379)) {
+          iter379 = this.surveyAnswers[iter379];
+          iter379.write(output);
         }
       }
       output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.fleet !== null && this.fleet !== undefined) {
+      output.writeFieldBegin('fleet', Thrift.Type.STRUCT, 40);
+      this.fleet.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -12248,13 +13024,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3361 = input.readListBegin();
-          const _size360 = _rtmp3361.size || 0;
-          for (let _i362 = 0; _i362 < _size360; ++_i362) {
-            let elem363 = null;
-            elem363 = new ttypes.VectorEntry();
-            elem363.read(input);
-            this.fresh.push(elem363);
+          const _rtmp3381 = input.readListBegin();
+          const _size380 = _rtmp3381.size || 0;
+          for (let _i382 = 0; _i382 < _size380; ++_i382) {
+            let elem383 = null;
+            elem383 = new ttypes.VectorEntry();
+            elem383.read(input);
+            this.fresh.push(elem383);
           }
           input.readListEnd();
         } else {
@@ -12264,12 +13040,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3365 = input.readListBegin();
-          const _size364 = _rtmp3365.size || 0;
-          for (let _i366 = 0; _i366 < _size364; ++_i366) {
-            let elem367 = null;
-            elem367 = input.readString();
-            this.told.push(elem367);
+          const _rtmp3385 = input.readListBegin();
+          const _size384 = _rtmp3385.size || 0;
+          for (let _i386 = 0; _i386 < _size384; ++_i386) {
+            let elem387 = null;
+            elem387 = input.readString();
+            this.told.push(elem387);
           }
           input.readListEnd();
         } else {
@@ -12279,13 +13055,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3369 = input.readListBegin();
-          const _size368 = _rtmp3369.size || 0;
-          for (let _i370 = 0; _i370 < _size368; ++_i370) {
-            let elem371 = null;
-            elem371 = new ttypes.Survey();
-            elem371.read(input);
-            this.surveys.push(elem371);
+          const _rtmp3389 = input.readListBegin();
+          const _size388 = _rtmp3389.size || 0;
+          for (let _i390 = 0; _i390 < _size388; ++_i390) {
+            let elem391 = null;
+            elem391 = new ttypes.Survey();
+            elem391.read(input);
+            this.surveys.push(elem391);
           }
           input.readListEnd();
         } else {
@@ -12295,13 +13071,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3373 = input.readListBegin();
-          const _size372 = _rtmp3373.size || 0;
-          for (let _i374 = 0; _i374 < _size372; ++_i374) {
-            let elem375 = null;
-            elem375 = new ttypes.SurveyAnswer();
-            elem375.read(input);
-            this.surveyAnswers.push(elem375);
+          const _rtmp3393 = input.readListBegin();
+          const _size392 = _rtmp3393.size || 0;
+          for (let _i394 = 0; _i394 < _size392; ++_i394) {
+            let elem395 = null;
+            elem395 = new ttypes.SurveyAnswer();
+            elem395.read(input);
+            this.surveyAnswers.push(elem395);
           }
           input.readListEnd();
         } else {
@@ -12344,10 +13120,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter376 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter376)) {
-          iter376 = this.fresh[iter376];
-          iter376.write(output);
+      for (let iter396 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter396)) {
+          iter396 = this.fresh[iter396];
+          iter396.write(output);
         }
       }
       output.writeListEnd();
@@ -12356,10 +13132,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter377 in this.told) {
-        if (this.told.hasOwnProperty(iter377)) {
-          iter377 = this.told[iter377];
-          output.writeString(iter377);
+      for (let iter397 in this.told) {
+        if (this.told.hasOwnProperty(iter397)) {
+          iter397 = this.told[iter397];
+          output.writeString(iter397);
         }
       }
       output.writeListEnd();
@@ -12368,10 +13144,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter378 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter378)) {
-          iter378 = this.surveys[iter378];
-          iter378.write(output);
+      for (let iter398 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter398)) {
+          iter398 = this.surveys[iter398];
+          iter398.write(output);
         }
       }
       output.writeListEnd();
@@ -12380,10 +13156,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter379 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter379)) {
-          iter379 = this.surveyAnswers[iter379];
-          iter379.write(output);
+      for (let iter399 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter399)) {
+          iter399 = this.surveyAnswers[iter399];
+          iter399.write(output);
         }
       }
       output.writeListEnd();
@@ -13050,12 +13826,12 @@ const Grants = module.exports.Grants = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.readKeys = [];
-          const _rtmp3381 = input.readListBegin();
-          const _size380 = _rtmp3381.size || 0;
-          for (let _i382 = 0; _i382 < _size380; ++_i382) {
-            let elem383 = null;
-            elem383 = input.readString();
-            this.readKeys.push(elem383);
+          const _rtmp3401 = input.readListBegin();
+          const _size400 = _rtmp3401.size || 0;
+          for (let _i402 = 0; _i402 < _size400; ++_i402) {
+            let elem403 = null;
+            elem403 = input.readString();
+            this.readKeys.push(elem403);
           }
           input.readListEnd();
         } else {
@@ -13065,12 +13841,12 @@ const Grants = module.exports.Grants = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writeKeys = [];
-          const _rtmp3385 = input.readListBegin();
-          const _size384 = _rtmp3385.size || 0;
-          for (let _i386 = 0; _i386 < _size384; ++_i386) {
-            let elem387 = null;
-            elem387 = input.readString();
-            this.writeKeys.push(elem387);
+          const _rtmp3405 = input.readListBegin();
+          const _size404 = _rtmp3405.size || 0;
+          for (let _i406 = 0; _i406 < _size404; ++_i406) {
+            let elem407 = null;
+            elem407 = input.readString();
+            this.writeKeys.push(elem407);
           }
           input.readListEnd();
         } else {
@@ -13080,12 +13856,12 @@ const Grants = module.exports.Grants = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.replicate = [];
-          const _rtmp3389 = input.readListBegin();
-          const _size388 = _rtmp3389.size || 0;
-          for (let _i390 = 0; _i390 < _size388; ++_i390) {
-            let elem391 = null;
-            elem391 = input.readString();
-            this.replicate.push(elem391);
+          const _rtmp3409 = input.readListBegin();
+          const _size408 = _rtmp3409.size || 0;
+          for (let _i410 = 0; _i410 < _size408; ++_i410) {
+            let elem411 = null;
+            elem411 = input.readString();
+            this.replicate.push(elem411);
           }
           input.readListEnd();
         } else {
@@ -13095,12 +13871,12 @@ const Grants = module.exports.Grants = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.admin = [];
-          const _rtmp3393 = input.readListBegin();
-          const _size392 = _rtmp3393.size || 0;
-          for (let _i394 = 0; _i394 < _size392; ++_i394) {
-            let elem395 = null;
-            elem395 = input.readString();
-            this.admin.push(elem395);
+          const _rtmp3413 = input.readListBegin();
+          const _size412 = _rtmp3413.size || 0;
+          for (let _i414 = 0; _i414 < _size412; ++_i414) {
+            let elem415 = null;
+            elem415 = input.readString();
+            this.admin.push(elem415);
           }
           input.readListEnd();
         } else {
@@ -13110,12 +13886,12 @@ const Grants = module.exports.Grants = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.readDatabases = [];
-          const _rtmp3397 = input.readListBegin();
-          const _size396 = _rtmp3397.size || 0;
-          for (let _i398 = 0; _i398 < _size396; ++_i398) {
-            let elem399 = null;
-            elem399 = input.readString();
-            this.readDatabases.push(elem399);
+          const _rtmp3417 = input.readListBegin();
+          const _size416 = _rtmp3417.size || 0;
+          for (let _i418 = 0; _i418 < _size416; ++_i418) {
+            let elem419 = null;
+            elem419 = input.readString();
+            this.readDatabases.push(elem419);
           }
           input.readListEnd();
         } else {
@@ -13125,12 +13901,12 @@ const Grants = module.exports.Grants = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.writeDatabases = [];
-          const _rtmp3401 = input.readListBegin();
-          const _size400 = _rtmp3401.size || 0;
-          for (let _i402 = 0; _i402 < _size400; ++_i402) {
-            let elem403 = null;
-            elem403 = input.readString();
-            this.writeDatabases.push(elem403);
+          const _rtmp3421 = input.readListBegin();
+          const _size420 = _rtmp3421.size || 0;
+          for (let _i422 = 0; _i422 < _size420; ++_i422) {
+            let elem423 = null;
+            elem423 = input.readString();
+            this.writeDatabases.push(elem423);
           }
           input.readListEnd();
         } else {
@@ -13140,12 +13916,12 @@ const Grants = module.exports.Grants = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.readSubtrees = [];
-          const _rtmp3405 = input.readListBegin();
-          const _size404 = _rtmp3405.size || 0;
-          for (let _i406 = 0; _i406 < _size404; ++_i406) {
-            let elem407 = null;
-            elem407 = input.readString();
-            this.readSubtrees.push(elem407);
+          const _rtmp3425 = input.readListBegin();
+          const _size424 = _rtmp3425.size || 0;
+          for (let _i426 = 0; _i426 < _size424; ++_i426) {
+            let elem427 = null;
+            elem427 = input.readString();
+            this.readSubtrees.push(elem427);
           }
           input.readListEnd();
         } else {
@@ -13155,12 +13931,12 @@ const Grants = module.exports.Grants = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.writeSubtrees = [];
-          const _rtmp3409 = input.readListBegin();
-          const _size408 = _rtmp3409.size || 0;
-          for (let _i410 = 0; _i410 < _size408; ++_i410) {
-            let elem411 = null;
-            elem411 = input.readString();
-            this.writeSubtrees.push(elem411);
+          const _rtmp3429 = input.readListBegin();
+          const _size428 = _rtmp3429.size || 0;
+          for (let _i430 = 0; _i430 < _size428; ++_i430) {
+            let elem431 = null;
+            elem431 = input.readString();
+            this.writeSubtrees.push(elem431);
           }
           input.readListEnd();
         } else {
@@ -13181,10 +13957,10 @@ const Grants = module.exports.Grants = class {
     if (this.readKeys !== null && this.readKeys !== undefined) {
       output.writeFieldBegin('readKeys', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.readKeys.length);
-      for (let iter412 in this.readKeys) {
-        if (this.readKeys.hasOwnProperty(iter412)) {
-          iter412 = this.readKeys[iter412];
-          output.writeString(iter412);
+      for (let iter432 in this.readKeys) {
+        if (this.readKeys.hasOwnProperty(iter432)) {
+          iter432 = this.readKeys[iter432];
+          output.writeString(iter432);
         }
       }
       output.writeListEnd();
@@ -13193,10 +13969,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeKeys !== null && this.writeKeys !== undefined) {
       output.writeFieldBegin('writeKeys', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRING, this.writeKeys.length);
-      for (let iter413 in this.writeKeys) {
-        if (this.writeKeys.hasOwnProperty(iter413)) {
-          iter413 = this.writeKeys[iter413];
-          output.writeString(iter413);
+      for (let iter433 in this.writeKeys) {
+        if (this.writeKeys.hasOwnProperty(iter433)) {
+          iter433 = this.writeKeys[iter433];
+          output.writeString(iter433);
         }
       }
       output.writeListEnd();
@@ -13205,10 +13981,10 @@ const Grants = module.exports.Grants = class {
     if (this.replicate !== null && this.replicate !== undefined) {
       output.writeFieldBegin('replicate', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.replicate.length);
-      for (let iter414 in this.replicate) {
-        if (this.replicate.hasOwnProperty(iter414)) {
-          iter414 = this.replicate[iter414];
-          output.writeString(iter414);
+      for (let iter434 in this.replicate) {
+        if (this.replicate.hasOwnProperty(iter434)) {
+          iter434 = this.replicate[iter434];
+          output.writeString(iter434);
         }
       }
       output.writeListEnd();
@@ -13217,10 +13993,10 @@ const Grants = module.exports.Grants = class {
     if (this.admin !== null && this.admin !== undefined) {
       output.writeFieldBegin('admin', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRING, this.admin.length);
-      for (let iter415 in this.admin) {
-        if (this.admin.hasOwnProperty(iter415)) {
-          iter415 = this.admin[iter415];
-          output.writeString(iter415);
+      for (let iter435 in this.admin) {
+        if (this.admin.hasOwnProperty(iter435)) {
+          iter435 = this.admin[iter435];
+          output.writeString(iter435);
         }
       }
       output.writeListEnd();
@@ -13229,10 +14005,10 @@ const Grants = module.exports.Grants = class {
     if (this.readDatabases !== null && this.readDatabases !== undefined) {
       output.writeFieldBegin('readDatabases', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.readDatabases.length);
-      for (let iter416 in this.readDatabases) {
-        if (this.readDatabases.hasOwnProperty(iter416)) {
-          iter416 = this.readDatabases[iter416];
-          output.writeString(iter416);
+      for (let iter436 in this.readDatabases) {
+        if (this.readDatabases.hasOwnProperty(iter436)) {
+          iter436 = this.readDatabases[iter436];
+          output.writeString(iter436);
         }
       }
       output.writeListEnd();
@@ -13241,10 +14017,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeDatabases !== null && this.writeDatabases !== undefined) {
       output.writeFieldBegin('writeDatabases', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRING, this.writeDatabases.length);
-      for (let iter417 in this.writeDatabases) {
-        if (this.writeDatabases.hasOwnProperty(iter417)) {
-          iter417 = this.writeDatabases[iter417];
-          output.writeString(iter417);
+      for (let iter437 in this.writeDatabases) {
+        if (this.writeDatabases.hasOwnProperty(iter437)) {
+          iter437 = this.writeDatabases[iter437];
+          output.writeString(iter437);
         }
       }
       output.writeListEnd();
@@ -13253,10 +14029,10 @@ const Grants = module.exports.Grants = class {
     if (this.readSubtrees !== null && this.readSubtrees !== undefined) {
       output.writeFieldBegin('readSubtrees', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.readSubtrees.length);
-      for (let iter418 in this.readSubtrees) {
-        if (this.readSubtrees.hasOwnProperty(iter418)) {
-          iter418 = this.readSubtrees[iter418];
-          output.writeString(iter418);
+      for (let iter438 in this.readSubtrees) {
+        if (this.readSubtrees.hasOwnProperty(iter438)) {
+          iter438 = this.readSubtrees[iter438];
+          output.writeString(iter438);
         }
       }
       output.writeListEnd();
@@ -13265,10 +14041,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeSubtrees !== null && this.writeSubtrees !== undefined) {
       output.writeFieldBegin('writeSubtrees', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRING, this.writeSubtrees.length);
-      for (let iter419 in this.writeSubtrees) {
-        if (this.writeSubtrees.hasOwnProperty(iter419)) {
-          iter419 = this.writeSubtrees[iter419];
-          output.writeString(iter419);
+      for (let iter439 in this.writeSubtrees) {
+        if (this.writeSubtrees.hasOwnProperty(iter439)) {
+          iter439 = this.writeSubtrees[iter439];
+          output.writeString(iter439);
         }
       }
       output.writeListEnd();
@@ -13394,13 +14170,13 @@ const Clocks = module.exports.Clocks = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3421 = input.readListBegin();
-          const _size420 = _rtmp3421.size || 0;
-          for (let _i422 = 0; _i422 < _size420; ++_i422) {
-            let elem423 = null;
-            elem423 = new ttypes.PeerClock();
-            elem423.read(input);
-            this.peers.push(elem423);
+          const _rtmp3441 = input.readListBegin();
+          const _size440 = _rtmp3441.size || 0;
+          for (let _i442 = 0; _i442 < _size440; ++_i442) {
+            let elem443 = null;
+            elem443 = new ttypes.PeerClock();
+            elem443.read(input);
+            this.peers.push(elem443);
           }
           input.readListEnd();
         } else {
@@ -13431,10 +14207,10 @@ const Clocks = module.exports.Clocks = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.peers.length);
-      for (let iter424 in this.peers) {
-        if (this.peers.hasOwnProperty(iter424)) {
-          iter424 = this.peers[iter424];
-          iter424.write(output);
+      for (let iter444 in this.peers) {
+        if (this.peers.hasOwnProperty(iter444)) {
+          iter444 = this.peers[iter444];
+          iter444.write(output);
         }
       }
       output.writeListEnd();
@@ -13470,6 +14246,7 @@ const StatusReply = module.exports.StatusReply = class {
     this.grants = null;
     this.clocks = null;
     this.unclaimed = null;
+    this.noticeCodes = null;
     if (args) {
       if (args.origin !== undefined && args.origin !== null) {
         this.origin = new ttypes.Origin(args.origin);
@@ -13555,6 +14332,9 @@ const StatusReply = module.exports.StatusReply = class {
       if (args.unclaimed !== undefined && args.unclaimed !== null) {
         this.unclaimed = Thrift.copyList(args.unclaimed, [ttypes.VectorEntry]);
       }
+      if (args.noticeCodes !== undefined && args.noticeCodes !== null) {
+        this.noticeCodes = Thrift.copyList(args.noticeCodes, [null]);
+      }
     }
   }
 
@@ -13587,13 +14367,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3426 = input.readListBegin();
-          const _size425 = _rtmp3426.size || 0;
-          for (let _i427 = 0; _i427 < _size425; ++_i427) {
-            let elem428 = null;
-            elem428 = new ttypes.VectorEntry();
-            elem428.read(input);
-            this.seen.push(elem428);
+          const _rtmp3446 = input.readListBegin();
+          const _size445 = _rtmp3446.size || 0;
+          for (let _i447 = 0; _i447 < _size445; ++_i447) {
+            let elem448 = null;
+            elem448 = new ttypes.VectorEntry();
+            elem448.read(input);
+            this.seen.push(elem448);
           }
           input.readListEnd();
         } else {
@@ -13624,13 +14404,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3430 = input.readListBegin();
-          const _size429 = _rtmp3430.size || 0;
-          for (let _i431 = 0; _i431 < _size429; ++_i431) {
-            let elem432 = null;
-            elem432 = new ttypes.Origin();
-            elem432.read(input);
-            this.waitsFor.push(elem432);
+          const _rtmp3450 = input.readListBegin();
+          const _size449 = _rtmp3450.size || 0;
+          for (let _i451 = 0; _i451 < _size449; ++_i451) {
+            let elem452 = null;
+            elem452 = new ttypes.Origin();
+            elem452.read(input);
+            this.waitsFor.push(elem452);
           }
           input.readListEnd();
         } else {
@@ -13640,13 +14420,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3434 = input.readListBegin();
-          const _size433 = _rtmp3434.size || 0;
-          for (let _i435 = 0; _i435 < _size433; ++_i435) {
-            let elem436 = null;
-            elem436 = new ttypes.Origin();
-            elem436.read(input);
-            this.retired.push(elem436);
+          const _rtmp3454 = input.readListBegin();
+          const _size453 = _rtmp3454.size || 0;
+          for (let _i455 = 0; _i455 < _size453; ++_i455) {
+            let elem456 = null;
+            elem456 = new ttypes.Origin();
+            elem456.read(input);
+            this.retired.push(elem456);
           }
           input.readListEnd();
         } else {
@@ -13656,13 +14436,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3438 = input.readListBegin();
-          const _size437 = _rtmp3438.size || 0;
-          for (let _i439 = 0; _i439 < _size437; ++_i439) {
-            let elem440 = null;
-            elem440 = new ttypes.LinkStatus();
-            elem440.read(input);
-            this.links.push(elem440);
+          const _rtmp3458 = input.readListBegin();
+          const _size457 = _rtmp3458.size || 0;
+          for (let _i459 = 0; _i459 < _size457; ++_i459) {
+            let elem460 = null;
+            elem460 = new ttypes.LinkStatus();
+            elem460.read(input);
+            this.links.push(elem460);
           }
           input.readListEnd();
         } else {
@@ -13672,12 +14452,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3442 = input.readListBegin();
-          const _size441 = _rtmp3442.size || 0;
-          for (let _i443 = 0; _i443 < _size441; ++_i443) {
-            let elem444 = null;
-            elem444 = input.readString();
-            this.lacks.push(elem444);
+          const _rtmp3462 = input.readListBegin();
+          const _size461 = _rtmp3462.size || 0;
+          for (let _i463 = 0; _i463 < _size461; ++_i463) {
+            let elem464 = null;
+            elem464 = input.readString();
+            this.lacks.push(elem464);
           }
           input.readListEnd();
         } else {
@@ -13687,12 +14467,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3446 = input.readListBegin();
-          const _size445 = _rtmp3446.size || 0;
-          for (let _i447 = 0; _i447 < _size445; ++_i447) {
-            let elem448 = null;
-            elem448 = input.readString();
-            this.unmet.push(elem448);
+          const _rtmp3466 = input.readListBegin();
+          const _size465 = _rtmp3466.size || 0;
+          for (let _i467 = 0; _i467 < _size465; ++_i467) {
+            let elem468 = null;
+            elem468 = input.readString();
+            this.unmet.push(elem468);
           }
           input.readListEnd();
         } else {
@@ -13702,12 +14482,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3450 = input.readListBegin();
-          const _size449 = _rtmp3450.size || 0;
-          for (let _i451 = 0; _i451 < _size449; ++_i451) {
-            let elem452 = null;
-            elem452 = input.readString();
-            this.notices.push(elem452);
+          const _rtmp3470 = input.readListBegin();
+          const _size469 = _rtmp3470.size || 0;
+          for (let _i471 = 0; _i471 < _size469; ++_i471) {
+            let elem472 = null;
+            elem472 = input.readString();
+            this.notices.push(elem472);
           }
           input.readListEnd();
         } else {
@@ -13783,13 +14563,28 @@ const StatusReply = module.exports.StatusReply = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.unclaimed = [];
-          const _rtmp3454 = input.readListBegin();
-          const _size453 = _rtmp3454.size || 0;
-          for (let _i455 = 0; _i455 < _size453; ++_i455) {
-            let elem456 = null;
-            elem456 = new ttypes.VectorEntry();
-            elem456.read(input);
-            this.unclaimed.push(elem456);
+          const _rtmp3474 = input.readListBegin();
+          const _size473 = _rtmp3474.size || 0;
+          for (let _i475 = 0; _i475 < _size473; ++_i475) {
+            let elem476 = null;
+            elem476 = new ttypes.VectorEntry();
+            elem476.read(input);
+            this.unclaimed.push(elem476);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 23:
+        if (ftype == Thrift.Type.LIST) {
+          this.noticeCodes = [];
+          const _rtmp3478 = input.readListBegin();
+          const _size477 = _rtmp3478.size || 0;
+          for (let _i479 = 0; _i479 < _size477; ++_i479) {
+            let elem480 = null;
+            elem480 = input.readString();
+            this.noticeCodes.push(elem480);
           }
           input.readListEnd();
         } else {
@@ -13820,10 +14615,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter457 in this.seen) {
-        if (this.seen.hasOwnProperty(iter457)) {
-          iter457 = this.seen[iter457];
-          iter457.write(output);
+      for (let iter481 in this.seen) {
+        if (this.seen.hasOwnProperty(iter481)) {
+          iter481 = this.seen[iter481];
+          iter481.write(output);
         }
       }
       output.writeListEnd();
@@ -13847,10 +14642,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter458 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter458)) {
-          iter458 = this.waitsFor[iter458];
-          iter458.write(output);
+      for (let iter482 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter482)) {
+          iter482 = this.waitsFor[iter482];
+          iter482.write(output);
         }
       }
       output.writeListEnd();
@@ -13859,10 +14654,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter459 in this.retired) {
-        if (this.retired.hasOwnProperty(iter459)) {
-          iter459 = this.retired[iter459];
-          iter459.write(output);
+      for (let iter483 in this.retired) {
+        if (this.retired.hasOwnProperty(iter483)) {
+          iter483 = this.retired[iter483];
+          iter483.write(output);
         }
       }
       output.writeListEnd();
@@ -13871,10 +14666,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter460 in this.links) {
-        if (this.links.hasOwnProperty(iter460)) {
-          iter460 = this.links[iter460];
-          iter460.write(output);
+      for (let iter484 in this.links) {
+        if (this.links.hasOwnProperty(iter484)) {
+          iter484 = this.links[iter484];
+          iter484.write(output);
         }
       }
       output.writeListEnd();
@@ -13883,10 +14678,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter461 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter461)) {
-          iter461 = this.lacks[iter461];
-          output.writeString(iter461);
+      for (let iter485 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter485)) {
+          iter485 = this.lacks[iter485];
+          output.writeString(iter485);
         }
       }
       output.writeListEnd();
@@ -13895,10 +14690,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter462 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter462)) {
-          iter462 = this.unmet[iter462];
-          output.writeString(iter462);
+      for (let iter486 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter486)) {
+          iter486 = this.unmet[iter486];
+          output.writeString(iter486);
         }
       }
       output.writeListEnd();
@@ -13907,10 +14702,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter463 in this.notices) {
-        if (this.notices.hasOwnProperty(iter463)) {
-          iter463 = this.notices[iter463];
-          output.writeString(iter463);
+      for (let iter487 in this.notices) {
+        if (this.notices.hasOwnProperty(iter487)) {
+          iter487 = this.notices[iter487];
+          output.writeString(iter487);
         }
       }
       output.writeListEnd();
@@ -13964,10 +14759,22 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unclaimed !== null && this.unclaimed !== undefined) {
       output.writeFieldBegin('unclaimed', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.STRUCT, this.unclaimed.length);
-      for (let iter464 in this.unclaimed) {
-        if (this.unclaimed.hasOwnProperty(iter464)) {
-          iter464 = this.unclaimed[iter464];
-          iter464.write(output);
+      for (let iter488 in this.unclaimed) {
+        if (this.unclaimed.hasOwnProperty(iter488)) {
+          iter488 = this.unclaimed[iter488];
+          iter488.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.noticeCodes !== null && this.noticeCodes !== undefined) {
+      output.writeFieldBegin('noticeCodes', Thrift.Type.LIST, 23);
+      output.writeListBegin(Thrift.Type.STRING, this.noticeCodes.length);
+      for (let iter489 in this.noticeCodes) {
+        if (this.noticeCodes.hasOwnProperty(iter489)) {
+          iter489 = this.noticeCodes[iter489];
+          output.writeString(iter489);
         }
       }
       output.writeListEnd();
@@ -14022,12 +14829,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = input.readString();
-            this.peers.push(elem468);
+          const _rtmp3491 = input.readListBegin();
+          const _size490 = _rtmp3491.size || 0;
+          for (let _i492 = 0; _i492 < _size490; ++_i492) {
+            let elem493 = null;
+            elem493 = input.readString();
+            this.peers.push(elem493);
           }
           input.readListEnd();
         } else {
@@ -14076,10 +14883,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter469 in this.peers) {
-        if (this.peers.hasOwnProperty(iter469)) {
-          iter469 = this.peers[iter469];
-          output.writeString(iter469);
+      for (let iter494 in this.peers) {
+        if (this.peers.hasOwnProperty(iter494)) {
+          iter494 = this.peers[iter494];
+          output.writeString(iter494);
         }
       }
       output.writeListEnd();
@@ -14247,13 +15054,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3471 = input.readListBegin();
-          const _size470 = _rtmp3471.size || 0;
-          for (let _i472 = 0; _i472 < _size470; ++_i472) {
-            let elem473 = null;
-            elem473 = new ttypes.PullOutcome();
-            elem473.read(input);
-            this.outcomes.push(elem473);
+          const _rtmp3496 = input.readListBegin();
+          const _size495 = _rtmp3496.size || 0;
+          for (let _i497 = 0; _i497 < _size495; ++_i497) {
+            let elem498 = null;
+            elem498 = new ttypes.PullOutcome();
+            elem498.read(input);
+            this.outcomes.push(elem498);
           }
           input.readListEnd();
         } else {
@@ -14263,13 +15070,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3475 = input.readListBegin();
-          const _size474 = _rtmp3475.size || 0;
-          for (let _i476 = 0; _i476 < _size474; ++_i476) {
-            let elem477 = null;
-            elem477 = new ttypes.VectorEntry();
-            elem477.read(input);
-            this.seen.push(elem477);
+          const _rtmp3500 = input.readListBegin();
+          const _size499 = _rtmp3500.size || 0;
+          for (let _i501 = 0; _i501 < _size499; ++_i501) {
+            let elem502 = null;
+            elem502 = new ttypes.VectorEntry();
+            elem502.read(input);
+            this.seen.push(elem502);
           }
           input.readListEnd();
         } else {
@@ -14297,10 +15104,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter478 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter478)) {
-          iter478 = this.outcomes[iter478];
-          iter478.write(output);
+      for (let iter503 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter503)) {
+          iter503 = this.outcomes[iter503];
+          iter503.write(output);
         }
       }
       output.writeListEnd();
@@ -14309,10 +15116,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter479 in this.seen) {
-        if (this.seen.hasOwnProperty(iter479)) {
-          iter479 = this.seen[iter479];
-          iter479.write(output);
+      for (let iter504 in this.seen) {
+        if (this.seen.hasOwnProperty(iter504)) {
+          iter504 = this.seen[iter504];
+          iter504.write(output);
         }
       }
       output.writeListEnd();
@@ -14496,13 +15303,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3481 = input.readListBegin();
-          const _size480 = _rtmp3481.size || 0;
-          for (let _i482 = 0; _i482 < _size480; ++_i482) {
-            let elem483 = null;
-            elem483 = new ttypes.StoreEntry();
-            elem483.read(input);
-            this.entries.push(elem483);
+          const _rtmp3506 = input.readListBegin();
+          const _size505 = _rtmp3506.size || 0;
+          for (let _i507 = 0; _i507 < _size505; ++_i507) {
+            let elem508 = null;
+            elem508 = new ttypes.StoreEntry();
+            elem508.read(input);
+            this.entries.push(elem508);
           }
           input.readListEnd();
         } else {
@@ -14530,10 +15337,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter484 in this.entries) {
-        if (this.entries.hasOwnProperty(iter484)) {
-          iter484 = this.entries[iter484];
-          iter484.write(output);
+      for (let iter509 in this.entries) {
+        if (this.entries.hasOwnProperty(iter509)) {
+          iter509 = this.entries[iter509];
+          iter509.write(output);
         }
       }
       output.writeListEnd();
@@ -14838,13 +15645,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3486 = input.readListBegin();
-          const _size485 = _rtmp3486.size || 0;
-          for (let _i487 = 0; _i487 < _size485; ++_i487) {
-            let elem488 = null;
-            elem488 = new ttypes.LogEntry();
-            elem488.read(input);
-            this.entries.push(elem488);
+          const _rtmp3511 = input.readListBegin();
+          const _size510 = _rtmp3511.size || 0;
+          for (let _i512 = 0; _i512 < _size510; ++_i512) {
+            let elem513 = null;
+            elem513 = new ttypes.LogEntry();
+            elem513.read(input);
+            this.entries.push(elem513);
           }
           input.readListEnd();
         } else {
@@ -14872,10 +15679,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter489 in this.entries) {
-        if (this.entries.hasOwnProperty(iter489)) {
-          iter489 = this.entries[iter489];
-          iter489.write(output);
+      for (let iter514 in this.entries) {
+        if (this.entries.hasOwnProperty(iter514)) {
+          iter514 = this.entries[iter514];
+          iter514.write(output);
         }
       }
       output.writeListEnd();
@@ -14941,13 +15748,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3491 = input.readListBegin();
-          const _size490 = _rtmp3491.size || 0;
-          for (let _i492 = 0; _i492 < _size490; ++_i492) {
-            let elem493 = null;
-            elem493 = new ttypes.VectorEntry();
-            elem493.read(input);
-            this.since.push(elem493);
+          const _rtmp3516 = input.readListBegin();
+          const _size515 = _rtmp3516.size || 0;
+          for (let _i517 = 0; _i517 < _size515; ++_i517) {
+            let elem518 = null;
+            elem518 = new ttypes.VectorEntry();
+            elem518.read(input);
+            this.since.push(elem518);
           }
           input.readListEnd();
         } else {
@@ -15005,10 +15812,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter494 in this.since) {
-        if (this.since.hasOwnProperty(iter494)) {
-          iter494 = this.since[iter494];
-          iter494.write(output);
+      for (let iter519 in this.since) {
+        if (this.since.hasOwnProperty(iter519)) {
+          iter519 = this.since[iter519];
+          iter519.write(output);
         }
       }
       output.writeListEnd();
@@ -15179,13 +15986,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3496 = input.readListBegin();
-          const _size495 = _rtmp3496.size || 0;
-          for (let _i497 = 0; _i497 < _size495; ++_i497) {
-            let elem498 = null;
-            elem498 = new ttypes.VectorEntry();
-            elem498.read(input);
-            this.since.push(elem498);
+          const _rtmp3521 = input.readListBegin();
+          const _size520 = _rtmp3521.size || 0;
+          for (let _i522 = 0; _i522 < _size520; ++_i522) {
+            let elem523 = null;
+            elem523 = new ttypes.VectorEntry();
+            elem523.read(input);
+            this.since.push(elem523);
           }
           input.readListEnd();
         } else {
@@ -15195,13 +16002,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3500 = input.readListBegin();
-          const _size499 = _rtmp3500.size || 0;
-          for (let _i501 = 0; _i501 < _size499; ++_i501) {
-            let elem502 = null;
-            elem502 = new ttypes.VectorEntry();
-            elem502.read(input);
-            this.seen.push(elem502);
+          const _rtmp3525 = input.readListBegin();
+          const _size524 = _rtmp3525.size || 0;
+          for (let _i526 = 0; _i526 < _size524; ++_i526) {
+            let elem527 = null;
+            elem527 = new ttypes.VectorEntry();
+            elem527.read(input);
+            this.seen.push(elem527);
           }
           input.readListEnd();
         } else {
@@ -15239,10 +16046,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter503 in this.since) {
-        if (this.since.hasOwnProperty(iter503)) {
-          iter503 = this.since[iter503];
-          iter503.write(output);
+      for (let iter528 in this.since) {
+        if (this.since.hasOwnProperty(iter528)) {
+          iter528 = this.since[iter528];
+          iter528.write(output);
         }
       }
       output.writeListEnd();
@@ -15251,10 +16058,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter504 in this.seen) {
-        if (this.seen.hasOwnProperty(iter504)) {
-          iter504 = this.seen[iter504];
-          iter504.write(output);
+      for (let iter529 in this.seen) {
+        if (this.seen.hasOwnProperty(iter529)) {
+          iter529 = this.seen[iter529];
+          iter529.write(output);
         }
       }
       output.writeListEnd();
@@ -15485,13 +16292,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3506 = input.readListBegin();
-          const _size505 = _rtmp3506.size || 0;
-          for (let _i507 = 0; _i507 < _size505; ++_i507) {
-            let elem508 = null;
-            elem508 = new ttypes.VectorEntry();
-            elem508.read(input);
-            this.since.push(elem508);
+          const _rtmp3531 = input.readListBegin();
+          const _size530 = _rtmp3531.size || 0;
+          for (let _i532 = 0; _i532 < _size530; ++_i532) {
+            let elem533 = null;
+            elem533 = new ttypes.VectorEntry();
+            elem533.read(input);
+            this.since.push(elem533);
           }
           input.readListEnd();
         } else {
@@ -15529,10 +16336,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter509 in this.since) {
-        if (this.since.hasOwnProperty(iter509)) {
-          iter509 = this.since[iter509];
-          iter509.write(output);
+      for (let iter534 in this.since) {
+        if (this.since.hasOwnProperty(iter534)) {
+          iter534 = this.since[iter534];
+          iter534.write(output);
         }
       }
       output.writeListEnd();
@@ -15580,12 +16387,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3511 = input.readListBegin();
-          const _size510 = _rtmp3511.size || 0;
-          for (let _i512 = 0; _i512 < _size510; ++_i512) {
-            let elem513 = null;
-            elem513 = input.readBinary();
-            this.certificates.push(elem513);
+          const _rtmp3536 = input.readListBegin();
+          const _size535 = _rtmp3536.size || 0;
+          for (let _i537 = 0; _i537 < _size535; ++_i537) {
+            let elem538 = null;
+            elem538 = input.readBinary();
+            this.certificates.push(elem538);
           }
           input.readListEnd();
         } else {
@@ -15613,10 +16420,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter514 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter514)) {
-          iter514 = this.certificates[iter514];
-          output.writeBinary(iter514);
+      for (let iter539 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter539)) {
+          iter539 = this.certificates[iter539];
+          output.writeBinary(iter539);
         }
       }
       output.writeListEnd();
@@ -15920,13 +16727,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3516 = input.readListBegin();
-          const _size515 = _rtmp3516.size || 0;
-          for (let _i517 = 0; _i517 < _size515; ++_i517) {
-            let elem518 = null;
-            elem518 = new ttypes.VectorEntry();
-            elem518.read(input);
-            this.seen.push(elem518);
+          const _rtmp3541 = input.readListBegin();
+          const _size540 = _rtmp3541.size || 0;
+          for (let _i542 = 0; _i542 < _size540; ++_i542) {
+            let elem543 = null;
+            elem543 = new ttypes.VectorEntry();
+            elem543.read(input);
+            this.seen.push(elem543);
           }
           input.readListEnd();
         } else {
@@ -15959,13 +16766,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3520 = input.readListBegin();
-          const _size519 = _rtmp3520.size || 0;
-          for (let _i521 = 0; _i521 < _size519; ++_i521) {
-            let elem522 = null;
-            elem522 = new ttypes.VectorEntry();
-            elem522.read(input);
-            this.replaced.push(elem522);
+          const _rtmp3545 = input.readListBegin();
+          const _size544 = _rtmp3545.size || 0;
+          for (let _i546 = 0; _i546 < _size544; ++_i546) {
+            let elem547 = null;
+            elem547 = new ttypes.VectorEntry();
+            elem547.read(input);
+            this.replaced.push(elem547);
           }
           input.readListEnd();
         } else {
@@ -15990,13 +16797,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3524 = input.readListBegin();
-          const _size523 = _rtmp3524.size || 0;
-          for (let _i525 = 0; _i525 < _size523; ++_i525) {
-            let elem526 = null;
-            elem526 = new ttypes.Correction();
-            elem526.read(input);
-            this.corrections.push(elem526);
+          const _rtmp3549 = input.readListBegin();
+          const _size548 = _rtmp3549.size || 0;
+          for (let _i550 = 0; _i550 < _size548; ++_i550) {
+            let elem551 = null;
+            elem551 = new ttypes.Correction();
+            elem551.read(input);
+            this.corrections.push(elem551);
           }
           input.readListEnd();
         } else {
@@ -16006,13 +16813,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3528 = input.readListBegin();
-          const _size527 = _rtmp3528.size || 0;
-          for (let _i529 = 0; _i529 < _size527; ++_i529) {
-            let elem530 = null;
-            elem530 = new ttypes.OriginStarts();
-            elem530.read(input);
-            this.starts.push(elem530);
+          const _rtmp3553 = input.readListBegin();
+          const _size552 = _rtmp3553.size || 0;
+          for (let _i554 = 0; _i554 < _size552; ++_i554) {
+            let elem555 = null;
+            elem555 = new ttypes.OriginStarts();
+            elem555.read(input);
+            this.starts.push(elem555);
           }
           input.readListEnd();
         } else {
@@ -16022,13 +16829,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3532 = input.readListBegin();
-          const _size531 = _rtmp3532.size || 0;
-          for (let _i533 = 0; _i533 < _size531; ++_i533) {
-            let elem534 = null;
-            elem534 = new ttypes.Fork();
-            elem534.read(input);
-            this.forks.push(elem534);
+          const _rtmp3557 = input.readListBegin();
+          const _size556 = _rtmp3557.size || 0;
+          for (let _i558 = 0; _i558 < _size556; ++_i558) {
+            let elem559 = null;
+            elem559 = new ttypes.Fork();
+            elem559.read(input);
+            this.forks.push(elem559);
           }
           input.readListEnd();
         } else {
@@ -16038,13 +16845,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3536 = input.readListBegin();
-          const _size535 = _rtmp3536.size || 0;
-          for (let _i537 = 0; _i537 < _size535; ++_i537) {
-            let elem538 = null;
-            elem538 = new ttypes.Gap();
-            elem538.read(input);
-            this.gaps.push(elem538);
+          const _rtmp3561 = input.readListBegin();
+          const _size560 = _rtmp3561.size || 0;
+          for (let _i562 = 0; _i562 < _size560; ++_i562) {
+            let elem563 = null;
+            elem563 = new ttypes.Gap();
+            elem563.read(input);
+            this.gaps.push(elem563);
           }
           input.readListEnd();
         } else {
@@ -16081,10 +16888,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter539 in this.seen) {
-        if (this.seen.hasOwnProperty(iter539)) {
-          iter539 = this.seen[iter539];
-          iter539.write(output);
+      for (let iter564 in this.seen) {
+        if (this.seen.hasOwnProperty(iter564)) {
+          iter564 = this.seen[iter564];
+          iter564.write(output);
         }
       }
       output.writeListEnd();
@@ -16108,10 +16915,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter540 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter540)) {
-          iter540 = this.replaced[iter540];
-          iter540.write(output);
+      for (let iter565 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter565)) {
+          iter565 = this.replaced[iter565];
+          iter565.write(output);
         }
       }
       output.writeListEnd();
@@ -16130,10 +16937,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter541 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter541)) {
-          iter541 = this.corrections[iter541];
-          iter541.write(output);
+      for (let iter566 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter566)) {
+          iter566 = this.corrections[iter566];
+          iter566.write(output);
         }
       }
       output.writeListEnd();
@@ -16142,10 +16949,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter542 in this.starts) {
-        if (this.starts.hasOwnProperty(iter542)) {
-          iter542 = this.starts[iter542];
-          iter542.write(output);
+      for (let iter567 in this.starts) {
+        if (this.starts.hasOwnProperty(iter567)) {
+          iter567 = this.starts[iter567];
+          iter567.write(output);
         }
       }
       output.writeListEnd();
@@ -16154,10 +16961,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter543 in this.forks) {
-        if (this.forks.hasOwnProperty(iter543)) {
-          iter543 = this.forks[iter543];
-          iter543.write(output);
+      for (let iter568 in this.forks) {
+        if (this.forks.hasOwnProperty(iter568)) {
+          iter568 = this.forks[iter568];
+          iter568.write(output);
         }
       }
       output.writeListEnd();
@@ -16166,10 +16973,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter544 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter544)) {
-          iter544 = this.gaps[iter544];
-          iter544.write(output);
+      for (let iter569 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter569)) {
+          iter569 = this.gaps[iter569];
+          iter569.write(output);
         }
       }
       output.writeListEnd();
@@ -16254,12 +17061,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3546 = input.readListBegin();
-          const _size545 = _rtmp3546.size || 0;
-          for (let _i547 = 0; _i547 < _size545; ++_i547) {
-            let elem548 = null;
-            elem548 = input.readString();
-            this.ends.push(elem548);
+          const _rtmp3571 = input.readListBegin();
+          const _size570 = _rtmp3571.size || 0;
+          for (let _i572 = 0; _i572 < _size570; ++_i572) {
+            let elem573 = null;
+            elem573 = input.readString();
+            this.ends.push(elem573);
           }
           input.readListEnd();
         } else {
@@ -16311,10 +17118,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter549 in this.ends) {
-        if (this.ends.hasOwnProperty(iter549)) {
-          iter549 = this.ends[iter549];
-          output.writeString(iter549);
+      for (let iter574 in this.ends) {
+        if (this.ends.hasOwnProperty(iter574)) {
+          iter574 = this.ends[iter574];
+          output.writeString(iter574);
         }
       }
       output.writeListEnd();
@@ -16378,13 +17185,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3551 = input.readListBegin();
-          const _size550 = _rtmp3551.size || 0;
-          for (let _i552 = 0; _i552 < _size550; ++_i552) {
-            let elem553 = null;
-            elem553 = new ttypes.VectorEntry();
-            elem553.read(input);
-            this.writes.push(elem553);
+          const _rtmp3576 = input.readListBegin();
+          const _size575 = _rtmp3576.size || 0;
+          for (let _i577 = 0; _i577 < _size575; ++_i577) {
+            let elem578 = null;
+            elem578 = new ttypes.VectorEntry();
+            elem578.read(input);
+            this.writes.push(elem578);
           }
           input.readListEnd();
         } else {
@@ -16410,10 +17217,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter554 in this.writes) {
-        if (this.writes.hasOwnProperty(iter554)) {
-          iter554 = this.writes[iter554];
-          iter554.write(output);
+      for (let iter579 in this.writes) {
+        if (this.writes.hasOwnProperty(iter579)) {
+          iter579 = this.writes[iter579];
+          iter579.write(output);
         }
       }
       output.writeListEnd();
@@ -16564,13 +17371,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3556 = input.readListBegin();
-          const _size555 = _rtmp3556.size || 0;
-          for (let _i557 = 0; _i557 < _size555; ++_i557) {
-            let elem558 = null;
-            elem558 = new ttypes.RangeDigest();
-            elem558.read(input);
-            this.ranges.push(elem558);
+          const _rtmp3581 = input.readListBegin();
+          const _size580 = _rtmp3581.size || 0;
+          for (let _i582 = 0; _i582 < _size580; ++_i582) {
+            let elem583 = null;
+            elem583 = new ttypes.RangeDigest();
+            elem583.read(input);
+            this.ranges.push(elem583);
           }
           input.readListEnd();
         } else {
@@ -16580,13 +17387,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3560 = input.readListBegin();
-          const _size559 = _rtmp3560.size || 0;
-          for (let _i561 = 0; _i561 < _size559; ++_i561) {
-            let elem562 = null;
-            elem562 = new ttypes.VectorEntry();
-            elem562.read(input);
-            this.seen.push(elem562);
+          const _rtmp3585 = input.readListBegin();
+          const _size584 = _rtmp3585.size || 0;
+          for (let _i586 = 0; _i586 < _size584; ++_i586) {
+            let elem587 = null;
+            elem587 = new ttypes.VectorEntry();
+            elem587.read(input);
+            this.seen.push(elem587);
           }
           input.readListEnd();
         } else {
@@ -16614,10 +17421,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter563 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter563)) {
-          iter563 = this.ranges[iter563];
-          iter563.write(output);
+      for (let iter588 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter588)) {
+          iter588 = this.ranges[iter588];
+          iter588.write(output);
         }
       }
       output.writeListEnd();
@@ -16626,10 +17433,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter564 in this.seen) {
-        if (this.seen.hasOwnProperty(iter564)) {
-          iter564 = this.seen[iter564];
-          iter564.write(output);
+      for (let iter589 in this.seen) {
+        if (this.seen.hasOwnProperty(iter589)) {
+          iter589 = this.seen[iter589];
+          iter589.write(output);
         }
       }
       output.writeListEnd();
@@ -17366,13 +18173,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3566 = input.readListBegin();
-          const _size565 = _rtmp3566.size || 0;
-          for (let _i567 = 0; _i567 < _size565; ++_i567) {
-            let elem568 = null;
-            elem568 = new ttypes.NodeChange();
-            elem568.read(input);
-            this.changes.push(elem568);
+          const _rtmp3591 = input.readListBegin();
+          const _size590 = _rtmp3591.size || 0;
+          for (let _i592 = 0; _i592 < _size590; ++_i592) {
+            let elem593 = null;
+            elem593 = new ttypes.NodeChange();
+            elem593.read(input);
+            this.changes.push(elem593);
           }
           input.readListEnd();
         } else {
@@ -17434,10 +18241,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter569 in this.changes) {
-        if (this.changes.hasOwnProperty(iter569)) {
-          iter569 = this.changes[iter569];
-          iter569.write(output);
+      for (let iter594 in this.changes) {
+        if (this.changes.hasOwnProperty(iter594)) {
+          iter594 = this.changes[iter594];
+          iter594.write(output);
         }
       }
       output.writeListEnd();
@@ -17666,13 +18473,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3571 = input.readListBegin();
-          const _size570 = _rtmp3571.size || 0;
-          for (let _i572 = 0; _i572 < _size570; ++_i572) {
-            let elem573 = null;
-            elem573 = new ttypes.ChangedNode();
-            elem573.read(input);
-            this.nodes.push(elem573);
+          const _rtmp3596 = input.readListBegin();
+          const _size595 = _rtmp3596.size || 0;
+          for (let _i597 = 0; _i597 < _size595; ++_i597) {
+            let elem598 = null;
+            elem598 = new ttypes.ChangedNode();
+            elem598.read(input);
+            this.nodes.push(elem598);
           }
           input.readListEnd();
         } else {
@@ -17713,10 +18520,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter574 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter574)) {
-          iter574 = this.nodes[iter574];
-          iter574.write(output);
+      for (let iter599 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter599)) {
+          iter599 = this.nodes[iter599];
+          iter599.write(output);
         }
       }
       output.writeListEnd();
@@ -17769,13 +18576,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3576 = input.readListBegin();
-          const _size575 = _rtmp3576.size || 0;
-          for (let _i577 = 0; _i577 < _size575; ++_i577) {
-            let elem578 = null;
-            elem578 = new ttypes.ChangeRequest();
-            elem578.read(input);
-            this.requests.push(elem578);
+          const _rtmp3601 = input.readListBegin();
+          const _size600 = _rtmp3601.size || 0;
+          for (let _i602 = 0; _i602 < _size600; ++_i602) {
+            let elem603 = null;
+            elem603 = new ttypes.ChangeRequest();
+            elem603.read(input);
+            this.requests.push(elem603);
           }
           input.readListEnd();
         } else {
@@ -17803,10 +18610,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter579 in this.requests) {
-        if (this.requests.hasOwnProperty(iter579)) {
-          iter579 = this.requests[iter579];
-          iter579.write(output);
+      for (let iter604 in this.requests) {
+        if (this.requests.hasOwnProperty(iter604)) {
+          iter604 = this.requests[iter604];
+          iter604.write(output);
         }
       }
       output.writeListEnd();
@@ -17848,13 +18655,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3581 = input.readListBegin();
-          const _size580 = _rtmp3581.size || 0;
-          for (let _i582 = 0; _i582 < _size580; ++_i582) {
-            let elem583 = null;
-            elem583 = new ttypes.ChangeReply();
-            elem583.read(input);
-            this.replies.push(elem583);
+          const _rtmp3606 = input.readListBegin();
+          const _size605 = _rtmp3606.size || 0;
+          for (let _i607 = 0; _i607 < _size605; ++_i607) {
+            let elem608 = null;
+            elem608 = new ttypes.ChangeReply();
+            elem608.read(input);
+            this.replies.push(elem608);
           }
           input.readListEnd();
         } else {
@@ -17878,10 +18685,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter584 in this.replies) {
-        if (this.replies.hasOwnProperty(iter584)) {
-          iter584 = this.replies[iter584];
-          iter584.write(output);
+      for (let iter609 in this.replies) {
+        if (this.replies.hasOwnProperty(iter609)) {
+          iter609 = this.replies[iter609];
+          iter609.write(output);
         }
       }
       output.writeListEnd();
@@ -18550,12 +19357,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3586 = input.readListBegin();
-          const _size585 = _rtmp3586.size || 0;
-          for (let _i587 = 0; _i587 < _size585; ++_i587) {
-            let elem588 = null;
-            elem588 = input.readString();
-            this.children.push(elem588);
+          const _rtmp3611 = input.readListBegin();
+          const _size610 = _rtmp3611.size || 0;
+          for (let _i612 = 0; _i612 < _size610; ++_i612) {
+            let elem613 = null;
+            elem613 = input.readString();
+            this.children.push(elem613);
           }
           input.readListEnd();
         } else {
@@ -18579,13 +19386,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3590 = input.readListBegin();
-          const _size589 = _rtmp3590.size || 0;
-          for (let _i591 = 0; _i591 < _size589; ++_i591) {
-            let elem592 = null;
-            elem592 = new ttypes.ListedNode();
-            elem592.read(input);
-            this.nodes.push(elem592);
+          const _rtmp3615 = input.readListBegin();
+          const _size614 = _rtmp3615.size || 0;
+          for (let _i616 = 0; _i616 < _size614; ++_i616) {
+            let elem617 = null;
+            elem617 = new ttypes.ListedNode();
+            elem617.read(input);
+            this.nodes.push(elem617);
           }
           input.readListEnd();
         } else {
@@ -18636,10 +19443,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter593 in this.children) {
-        if (this.children.hasOwnProperty(iter593)) {
-          iter593 = this.children[iter593];
-          output.writeString(iter593);
+      for (let iter618 in this.children) {
+        if (this.children.hasOwnProperty(iter618)) {
+          iter618 = this.children[iter618];
+          output.writeString(iter618);
         }
       }
       output.writeListEnd();
@@ -18658,10 +19465,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter594 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter594)) {
-          iter594 = this.nodes[iter594];
-          iter594.write(output);
+      for (let iter619 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter619)) {
+          iter619 = this.nodes[iter619];
+          iter619.write(output);
         }
       }
       output.writeListEnd();
@@ -18956,13 +19763,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3596 = input.readListBegin();
-          const _size595 = _rtmp3596.size || 0;
-          for (let _i597 = 0; _i597 < _size595; ++_i597) {
-            let elem598 = null;
-            elem598 = new ttypes.NodeEvent();
-            elem598.read(input);
-            this.events.push(elem598);
+          const _rtmp3621 = input.readListBegin();
+          const _size620 = _rtmp3621.size || 0;
+          for (let _i622 = 0; _i622 < _size620; ++_i622) {
+            let elem623 = null;
+            elem623 = new ttypes.NodeEvent();
+            elem623.read(input);
+            this.events.push(elem623);
           }
           input.readListEnd();
         } else {
@@ -19004,10 +19811,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter599 in this.events) {
-        if (this.events.hasOwnProperty(iter599)) {
-          iter599 = this.events[iter599];
-          iter599.write(output);
+      for (let iter624 in this.events) {
+        if (this.events.hasOwnProperty(iter624)) {
+          iter624 = this.events[iter624];
+          iter624.write(output);
         }
       }
       output.writeListEnd();
@@ -19489,12 +20296,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3601 = input.readListBegin();
-          const _size600 = _rtmp3601.size || 0;
-          for (let _i602 = 0; _i602 < _size600; ++_i602) {
-            let elem603 = null;
-            elem603 = input.readString();
-            this.pendingRestart.push(elem603);
+          const _rtmp3626 = input.readListBegin();
+          const _size625 = _rtmp3626.size || 0;
+          for (let _i627 = 0; _i627 < _size625; ++_i627) {
+            let elem628 = null;
+            elem628 = input.readString();
+            this.pendingRestart.push(elem628);
           }
           input.readListEnd();
         } else {
@@ -19511,12 +20318,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3605 = input.readListBegin();
-          const _size604 = _rtmp3605.size || 0;
-          for (let _i606 = 0; _i606 < _size604; ++_i606) {
-            let elem607 = null;
-            elem607 = input.readI64();
-            this.voters.push(elem607);
+          const _rtmp3630 = input.readListBegin();
+          const _size629 = _rtmp3630.size || 0;
+          for (let _i631 = 0; _i631 < _size629; ++_i631) {
+            let elem632 = null;
+            elem632 = input.readI64();
+            this.voters.push(elem632);
           }
           input.readListEnd();
         } else {
@@ -19541,12 +20348,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.setAside = [];
-          const _rtmp3609 = input.readListBegin();
-          const _size608 = _rtmp3609.size || 0;
-          for (let _i610 = 0; _i610 < _size608; ++_i610) {
-            let elem611 = null;
-            elem611 = input.readString();
-            this.setAside.push(elem611);
+          const _rtmp3634 = input.readListBegin();
+          const _size633 = _rtmp3634.size || 0;
+          for (let _i635 = 0; _i635 < _size633; ++_i635) {
+            let elem636 = null;
+            elem636 = input.readString();
+            this.setAside.push(elem636);
           }
           input.readListEnd();
         } else {
@@ -19648,10 +20455,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter612 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter612)) {
-          iter612 = this.pendingRestart[iter612];
-          output.writeString(iter612);
+      for (let iter637 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter637)) {
+          iter637 = this.pendingRestart[iter637];
+          output.writeString(iter637);
         }
       }
       output.writeListEnd();
@@ -19665,10 +20472,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter613 in this.voters) {
-        if (this.voters.hasOwnProperty(iter613)) {
-          iter613 = this.voters[iter613];
-          output.writeI64(iter613);
+      for (let iter638 in this.voters) {
+        if (this.voters.hasOwnProperty(iter638)) {
+          iter638 = this.voters[iter638];
+          output.writeI64(iter638);
         }
       }
       output.writeListEnd();
@@ -19687,10 +20494,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.setAside !== null && this.setAside !== undefined) {
       output.writeFieldBegin('setAside', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRING, this.setAside.length);
-      for (let iter614 in this.setAside) {
-        if (this.setAside.hasOwnProperty(iter614)) {
-          iter614 = this.setAside[iter614];
-          output.writeString(iter614);
+      for (let iter639 in this.setAside) {
+        if (this.setAside.hasOwnProperty(iter639)) {
+          iter639 = this.setAside[iter639];
+          output.writeString(iter639);
         }
       }
       output.writeListEnd();
@@ -19866,13 +20673,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3616 = input.readListBegin();
-          const _size615 = _rtmp3616.size || 0;
-          for (let _i617 = 0; _i617 < _size615; ++_i617) {
-            let elem618 = null;
-            elem618 = new ttypes.GroupMember();
-            elem618.read(input);
-            this.members.push(elem618);
+          const _rtmp3641 = input.readListBegin();
+          const _size640 = _rtmp3641.size || 0;
+          for (let _i642 = 0; _i642 < _size640; ++_i642) {
+            let elem643 = null;
+            elem643 = new ttypes.GroupMember();
+            elem643.read(input);
+            this.members.push(elem643);
           }
           input.readListEnd();
         } else {
@@ -19929,10 +20736,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter619 in this.members) {
-        if (this.members.hasOwnProperty(iter619)) {
-          iter619 = this.members[iter619];
-          iter619.write(output);
+      for (let iter644 in this.members) {
+        if (this.members.hasOwnProperty(iter644)) {
+          iter644 = this.members[iter644];
+          iter644.write(output);
         }
       }
       output.writeListEnd();
@@ -20095,12 +20902,12 @@ const GroupLineage = module.exports.GroupLineage = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3621 = input.readListBegin();
-          const _size620 = _rtmp3621.size || 0;
-          for (let _i622 = 0; _i622 < _size620; ++_i622) {
-            let elem623 = null;
-            elem623 = input.readString();
-            this.ancestors.push(elem623);
+          const _rtmp3646 = input.readListBegin();
+          const _size645 = _rtmp3646.size || 0;
+          for (let _i647 = 0; _i647 < _size645; ++_i647) {
+            let elem648 = null;
+            elem648 = input.readString();
+            this.ancestors.push(elem648);
           }
           input.readListEnd();
         } else {
@@ -20131,10 +20938,10 @@ const GroupLineage = module.exports.GroupLineage = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter624 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter624)) {
-          iter624 = this.ancestors[iter624];
-          output.writeString(iter624);
+      for (let iter649 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter649)) {
+          iter649 = this.ancestors[iter649];
+          output.writeString(iter649);
         }
       }
       output.writeListEnd();
@@ -20293,13 +21100,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3626 = input.readListBegin();
-          const _size625 = _rtmp3626.size || 0;
-          for (let _i627 = 0; _i627 < _size625; ++_i627) {
-            let elem628 = null;
-            elem628 = new ttypes.GroupMember();
-            elem628.read(input);
-            this.members.push(elem628);
+          const _rtmp3651 = input.readListBegin();
+          const _size650 = _rtmp3651.size || 0;
+          for (let _i652 = 0; _i652 < _size650; ++_i652) {
+            let elem653 = null;
+            elem653 = new ttypes.GroupMember();
+            elem653.read(input);
+            this.members.push(elem653);
           }
           input.readListEnd();
         } else {
@@ -20316,13 +21123,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3630 = input.readListBegin();
-          const _size629 = _rtmp3630.size || 0;
-          for (let _i631 = 0; _i631 < _size629; ++_i631) {
-            let elem632 = null;
-            elem632 = new ttypes.MemberProgress();
-            elem632.read(input);
-            this.progress.push(elem632);
+          const _rtmp3655 = input.readListBegin();
+          const _size654 = _rtmp3655.size || 0;
+          for (let _i656 = 0; _i656 < _size654; ++_i656) {
+            let elem657 = null;
+            elem657 = new ttypes.MemberProgress();
+            elem657.read(input);
+            this.progress.push(elem657);
           }
           input.readListEnd();
         } else {
@@ -20368,12 +21175,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3634 = input.readListBegin();
-          const _size633 = _rtmp3634.size || 0;
-          for (let _i635 = 0; _i635 < _size633; ++_i635) {
-            let elem636 = null;
-            elem636 = input.readString();
-            this.copying.push(elem636);
+          const _rtmp3659 = input.readListBegin();
+          const _size658 = _rtmp3659.size || 0;
+          for (let _i660 = 0; _i660 < _size658; ++_i660) {
+            let elem661 = null;
+            elem661 = input.readString();
+            this.copying.push(elem661);
           }
           input.readListEnd();
         } else {
@@ -20442,12 +21249,12 @@ const GroupState = module.exports.GroupState = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.revoked = [];
-          const _rtmp3638 = input.readListBegin();
-          const _size637 = _rtmp3638.size || 0;
-          for (let _i639 = 0; _i639 < _size637; ++_i639) {
-            let elem640 = null;
-            elem640 = input.readI64();
-            this.revoked.push(elem640);
+          const _rtmp3663 = input.readListBegin();
+          const _size662 = _rtmp3663.size || 0;
+          for (let _i664 = 0; _i664 < _size662; ++_i664) {
+            let elem665 = null;
+            elem665 = input.readI64();
+            this.revoked.push(elem665);
           }
           input.readListEnd();
         } else {
@@ -20457,12 +21264,12 @@ const GroupState = module.exports.GroupState = class {
         case 23:
         if (ftype == Thrift.Type.LIST) {
           this.missingServices = [];
-          const _rtmp3642 = input.readListBegin();
-          const _size641 = _rtmp3642.size || 0;
-          for (let _i643 = 0; _i643 < _size641; ++_i643) {
-            let elem644 = null;
-            elem644 = input.readString();
-            this.missingServices.push(elem644);
+          const _rtmp3667 = input.readListBegin();
+          const _size666 = _rtmp3667.size || 0;
+          for (let _i668 = 0; _i668 < _size666; ++_i668) {
+            let elem669 = null;
+            elem669 = input.readString();
+            this.missingServices.push(elem669);
           }
           input.readListEnd();
         } else {
@@ -20503,10 +21310,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter645 in this.members) {
-        if (this.members.hasOwnProperty(iter645)) {
-          iter645 = this.members[iter645];
-          iter645.write(output);
+      for (let iter670 in this.members) {
+        if (this.members.hasOwnProperty(iter670)) {
+          iter670 = this.members[iter670];
+          iter670.write(output);
         }
       }
       output.writeListEnd();
@@ -20520,10 +21327,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter646 in this.progress) {
-        if (this.progress.hasOwnProperty(iter646)) {
-          iter646 = this.progress[iter646];
-          iter646.write(output);
+      for (let iter671 in this.progress) {
+        if (this.progress.hasOwnProperty(iter671)) {
+          iter671 = this.progress[iter671];
+          iter671.write(output);
         }
       }
       output.writeListEnd();
@@ -20557,10 +21364,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter647 in this.copying) {
-        if (this.copying.hasOwnProperty(iter647)) {
-          iter647 = this.copying[iter647];
-          output.writeString(iter647);
+      for (let iter672 in this.copying) {
+        if (this.copying.hasOwnProperty(iter672)) {
+          iter672 = this.copying[iter672];
+          output.writeString(iter672);
         }
       }
       output.writeListEnd();
@@ -20609,10 +21416,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.revoked !== null && this.revoked !== undefined) {
       output.writeFieldBegin('revoked', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.I64, this.revoked.length);
-      for (let iter648 in this.revoked) {
-        if (this.revoked.hasOwnProperty(iter648)) {
-          iter648 = this.revoked[iter648];
-          output.writeI64(iter648);
+      for (let iter673 in this.revoked) {
+        if (this.revoked.hasOwnProperty(iter673)) {
+          iter673 = this.revoked[iter673];
+          output.writeI64(iter673);
         }
       }
       output.writeListEnd();
@@ -20621,10 +21428,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.missingServices !== null && this.missingServices !== undefined) {
       output.writeFieldBegin('missingServices', Thrift.Type.LIST, 23);
       output.writeListBegin(Thrift.Type.STRING, this.missingServices.length);
-      for (let iter649 in this.missingServices) {
-        if (this.missingServices.hasOwnProperty(iter649)) {
-          iter649 = this.missingServices[iter649];
-          output.writeString(iter649);
+      for (let iter674 in this.missingServices) {
+        if (this.missingServices.hasOwnProperty(iter674)) {
+          iter674 = this.missingServices[iter674];
+          output.writeString(iter674);
         }
       }
       output.writeListEnd();
@@ -20704,13 +21511,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3651 = input.readListBegin();
-          const _size650 = _rtmp3651.size || 0;
-          for (let _i652 = 0; _i652 < _size650; ++_i652) {
-            let elem653 = null;
-            elem653 = new ttypes.GroupMember();
-            elem653.read(input);
-            this.members.push(elem653);
+          const _rtmp3676 = input.readListBegin();
+          const _size675 = _rtmp3676.size || 0;
+          for (let _i677 = 0; _i677 < _size675; ++_i677) {
+            let elem678 = null;
+            elem678 = new ttypes.GroupMember();
+            elem678.read(input);
+            this.members.push(elem678);
           }
           input.readListEnd();
         } else {
@@ -20753,10 +21560,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter654 in this.members) {
-        if (this.members.hasOwnProperty(iter654)) {
-          iter654 = this.members[iter654];
-          iter654.write(output);
+      for (let iter679 in this.members) {
+        if (this.members.hasOwnProperty(iter679)) {
+          iter679 = this.members[iter679];
+          iter679.write(output);
         }
       }
       output.writeListEnd();
@@ -20798,13 +21605,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3656 = input.readListBegin();
-          const _size655 = _rtmp3656.size || 0;
-          for (let _i657 = 0; _i657 < _size655; ++_i657) {
-            let elem658 = null;
-            elem658 = new ttypes.GroupMember();
-            elem658.read(input);
-            this.members.push(elem658);
+          const _rtmp3681 = input.readListBegin();
+          const _size680 = _rtmp3681.size || 0;
+          for (let _i682 = 0; _i682 < _size680; ++_i682) {
+            let elem683 = null;
+            elem683 = new ttypes.GroupMember();
+            elem683.read(input);
+            this.members.push(elem683);
           }
           input.readListEnd();
         } else {
@@ -20828,10 +21635,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter659 in this.members) {
-        if (this.members.hasOwnProperty(iter659)) {
-          iter659 = this.members[iter659];
-          iter659.write(output);
+      for (let iter684 in this.members) {
+        if (this.members.hasOwnProperty(iter684)) {
+          iter684 = this.members[iter684];
+          iter684.write(output);
         }
       }
       output.writeListEnd();
@@ -21239,13 +22046,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3661 = input.readListBegin();
-          const _size660 = _rtmp3661.size || 0;
-          for (let _i662 = 0; _i662 < _size660; ++_i662) {
-            let elem663 = null;
-            elem663 = new ttypes.MemberAddress();
-            elem663.read(input);
-            this.addresses.push(elem663);
+          const _rtmp3686 = input.readListBegin();
+          const _size685 = _rtmp3686.size || 0;
+          for (let _i687 = 0; _i687 < _size685; ++_i687) {
+            let elem688 = null;
+            elem688 = new ttypes.MemberAddress();
+            elem688.read(input);
+            this.addresses.push(elem688);
           }
           input.readListEnd();
         } else {
@@ -21255,12 +22062,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3665 = input.readListBegin();
-          const _size664 = _rtmp3665.size || 0;
-          for (let _i666 = 0; _i666 < _size664; ++_i666) {
-            let elem667 = null;
-            elem667 = input.readI64();
-            this.unreachable.push(elem667);
+          const _rtmp3690 = input.readListBegin();
+          const _size689 = _rtmp3690.size || 0;
+          for (let _i691 = 0; _i691 < _size689; ++_i691) {
+            let elem692 = null;
+            elem692 = input.readI64();
+            this.unreachable.push(elem692);
           }
           input.readListEnd();
         } else {
@@ -21291,12 +22098,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.services = [];
-          const _rtmp3669 = input.readListBegin();
-          const _size668 = _rtmp3669.size || 0;
-          for (let _i670 = 0; _i670 < _size668; ++_i670) {
-            let elem671 = null;
-            elem671 = input.readString();
-            this.services.push(elem671);
+          const _rtmp3694 = input.readListBegin();
+          const _size693 = _rtmp3694.size || 0;
+          for (let _i695 = 0; _i695 < _size693; ++_i695) {
+            let elem696 = null;
+            elem696 = input.readString();
+            this.services.push(elem696);
           }
           input.readListEnd();
         } else {
@@ -21322,10 +22129,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter672 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter672)) {
-          iter672 = this.addresses[iter672];
-          iter672.write(output);
+      for (let iter697 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter697)) {
+          iter697 = this.addresses[iter697];
+          iter697.write(output);
         }
       }
       output.writeListEnd();
@@ -21334,10 +22141,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter673 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter673)) {
-          iter673 = this.unreachable[iter673];
-          output.writeI64(iter673);
+      for (let iter698 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter698)) {
+          iter698 = this.unreachable[iter698];
+          output.writeI64(iter698);
         }
       }
       output.writeListEnd();
@@ -21361,10 +22168,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.services !== null && this.services !== undefined) {
       output.writeFieldBegin('services', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.services.length);
-      for (let iter674 in this.services) {
-        if (this.services.hasOwnProperty(iter674)) {
-          iter674 = this.services[iter674];
-          output.writeString(iter674);
+      for (let iter699 in this.services) {
+        if (this.services.hasOwnProperty(iter699)) {
+          iter699 = this.services[iter699];
+          output.writeString(iter699);
         }
       }
       output.writeListEnd();
@@ -21474,12 +22281,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3676 = input.readListBegin();
-          const _size675 = _rtmp3676.size || 0;
-          for (let _i677 = 0; _i677 < _size675; ++_i677) {
-            let elem678 = null;
-            elem678 = input.readString();
-            this.ancestors.push(elem678);
+          const _rtmp3701 = input.readListBegin();
+          const _size700 = _rtmp3701.size || 0;
+          for (let _i702 = 0; _i702 < _size700; ++_i702) {
+            let elem703 = null;
+            elem703 = input.readString();
+            this.ancestors.push(elem703);
           }
           input.readListEnd();
         } else {
@@ -21530,10 +22337,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter679 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter679)) {
-          iter679 = this.ancestors[iter679];
-          output.writeString(iter679);
+      for (let iter704 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter704)) {
+          iter704 = this.ancestors[iter704];
+          output.writeString(iter704);
         }
       }
       output.writeListEnd();
@@ -21698,13 +22505,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3681 = input.readListBegin();
-          const _size680 = _rtmp3681.size || 0;
-          for (let _i682 = 0; _i682 < _size680; ++_i682) {
-            let elem683 = null;
-            elem683 = new ttypes.GroupMember();
-            elem683.read(input);
-            this.members.push(elem683);
+          const _rtmp3706 = input.readListBegin();
+          const _size705 = _rtmp3706.size || 0;
+          for (let _i707 = 0; _i707 < _size705; ++_i707) {
+            let elem708 = null;
+            elem708 = new ttypes.GroupMember();
+            elem708.read(input);
+            this.members.push(elem708);
           }
           input.readListEnd();
         } else {
@@ -21747,10 +22554,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter684 in this.members) {
-        if (this.members.hasOwnProperty(iter684)) {
-          iter684 = this.members[iter684];
-          iter684.write(output);
+      for (let iter709 in this.members) {
+        if (this.members.hasOwnProperty(iter709)) {
+          iter709 = this.members[iter709];
+          iter709.write(output);
         }
       }
       output.writeListEnd();
@@ -22597,13 +23404,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3686 = input.readListBegin();
-          const _size685 = _rtmp3686.size || 0;
-          for (let _i687 = 0; _i687 < _size685; ++_i687) {
-            let elem688 = null;
-            elem688 = new ttypes.SqlColumn();
-            elem688.read(input);
-            this.columns.push(elem688);
+          const _rtmp3711 = input.readListBegin();
+          const _size710 = _rtmp3711.size || 0;
+          for (let _i712 = 0; _i712 < _size710; ++_i712) {
+            let elem713 = null;
+            elem713 = new ttypes.SqlColumn();
+            elem713.read(input);
+            this.columns.push(elem713);
           }
           input.readListEnd();
         } else {
@@ -22613,21 +23420,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3690 = input.readListBegin();
-          const _size689 = _rtmp3690.size || 0;
-          for (let _i691 = 0; _i691 < _size689; ++_i691) {
-            let elem692 = null;
-            elem692 = [];
-            const _rtmp3694 = input.readListBegin();
-            const _size693 = _rtmp3694.size || 0;
-            for (let _i695 = 0; _i695 < _size693; ++_i695) {
-              let elem696 = null;
-              elem696 = new ttypes.SqlValue();
-              elem696.read(input);
-              elem692.push(elem696);
+          const _rtmp3715 = input.readListBegin();
+          const _size714 = _rtmp3715.size || 0;
+          for (let _i716 = 0; _i716 < _size714; ++_i716) {
+            let elem717 = null;
+            elem717 = [];
+            const _rtmp3719 = input.readListBegin();
+            const _size718 = _rtmp3719.size || 0;
+            for (let _i720 = 0; _i720 < _size718; ++_i720) {
+              let elem721 = null;
+              elem721 = new ttypes.SqlValue();
+              elem721.read(input);
+              elem717.push(elem721);
             }
             input.readListEnd();
-            this.rows.push(elem692);
+            this.rows.push(elem717);
           }
           input.readListEnd();
         } else {
@@ -22678,10 +23485,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter697 in this.columns) {
-        if (this.columns.hasOwnProperty(iter697)) {
-          iter697 = this.columns[iter697];
-          iter697.write(output);
+      for (let iter722 in this.columns) {
+        if (this.columns.hasOwnProperty(iter722)) {
+          iter722 = this.columns[iter722];
+          iter722.write(output);
         }
       }
       output.writeListEnd();
@@ -22690,14 +23497,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter698 in this.rows) {
-        if (this.rows.hasOwnProperty(iter698)) {
-          iter698 = this.rows[iter698];
-          output.writeListBegin(Thrift.Type.STRUCT, iter698.length);
-          for (let iter699 in iter698) {
-            if (iter698.hasOwnProperty(iter699)) {
-              iter699 = iter698[iter699];
-              iter699.write(output);
+      for (let iter723 in this.rows) {
+        if (this.rows.hasOwnProperty(iter723)) {
+          iter723 = this.rows[iter723];
+          output.writeListBegin(Thrift.Type.STRUCT, iter723.length);
+          for (let iter724 in iter723) {
+            if (iter723.hasOwnProperty(iter724)) {
+              iter724 = iter723[iter724];
+              iter724.write(output);
             }
           }
           output.writeListEnd();
@@ -22860,13 +23667,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3701 = input.readListBegin();
-          const _size700 = _rtmp3701.size || 0;
-          for (let _i702 = 0; _i702 < _size700; ++_i702) {
-            let elem703 = null;
-            elem703 = new ttypes.SqlParameter();
-            elem703.read(input);
-            this.parameters.push(elem703);
+          const _rtmp3726 = input.readListBegin();
+          const _size725 = _rtmp3726.size || 0;
+          for (let _i727 = 0; _i727 < _size725; ++_i727) {
+            let elem728 = null;
+            elem728 = new ttypes.SqlParameter();
+            elem728.read(input);
+            this.parameters.push(elem728);
           }
           input.readListEnd();
         } else {
@@ -23001,10 +23808,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter704 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter704)) {
-          iter704 = this.parameters[iter704];
-          iter704.write(output);
+      for (let iter729 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter729)) {
+          iter729 = this.parameters[iter729];
+          iter729.write(output);
         }
       }
       output.writeListEnd();
@@ -23575,13 +24382,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3706 = input.readListBegin();
-          const _size705 = _rtmp3706.size || 0;
-          for (let _i707 = 0; _i707 < _size705; ++_i707) {
-            let elem708 = null;
-            elem708 = new ttypes.SqlDatabaseState();
-            elem708.read(input);
-            this.databases.push(elem708);
+          const _rtmp3731 = input.readListBegin();
+          const _size730 = _rtmp3731.size || 0;
+          for (let _i732 = 0; _i732 < _size730; ++_i732) {
+            let elem733 = null;
+            elem733 = new ttypes.SqlDatabaseState();
+            elem733.read(input);
+            this.databases.push(elem733);
           }
           input.readListEnd();
         } else {
@@ -23605,10 +24412,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter709 in this.databases) {
-        if (this.databases.hasOwnProperty(iter709)) {
-          iter709 = this.databases[iter709];
-          iter709.write(output);
+      for (let iter734 in this.databases) {
+        if (this.databases.hasOwnProperty(iter734)) {
+          iter734 = this.databases[iter734];
+          iter734.write(output);
         }
       }
       output.writeListEnd();

@@ -77,6 +77,7 @@ const ROWS = {
   missingAttachments: { admits: `carrier ${PEERS}` },
   checkAttachments: { admits: 'admin' },
   recordBackup: { admits: 'carrier' },
+  fleet: { admits: `${ANY_USER} member nonMember` },
   inspect: { admits: 'admin' },
   nextInspection: { admits: PEERS, with: (_, { caller }) => ({ from: caller }) },
   holds: { admits: ANY_USER },

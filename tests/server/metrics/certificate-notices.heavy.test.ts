@@ -54,7 +54,7 @@ test('the end of the CA, and a clock before the beginning, have their own advice
   const { certificate: own } = issue('default', { kind: 'replica', name: 'ship' }, Date.now() + 99 * DAY_MS, CA);
   const peers = { endOf: () => null, rejectionOf: () => null };
   expect(certificateNotices({ own, ends: Date.now() + DAY_MS }, peers, [], Date.now())).toEqual([
-    expect.stringMatching(/certificate of its CA expires .*Renew the CA/),
+    { code: 'certificate', text: expect.stringMatching(/certificate of its CA expires .*Renew the CA/) },
   ]);
   expect(certificateFault({ own, ends: Date.parse(own.validTo) }, 0)).toMatch(/not valid before .* says 1970/);
 });

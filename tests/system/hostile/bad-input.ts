@@ -68,6 +68,7 @@ const SERVICES: Readonly<Record<MethodName, ServiceName>> = {
   store: 'admin',
   log: 'admin',
   retire: 'admin',
+  fleet: 'admin',
   repairClock: 'admin',
   digest: 'admin',
   exportBatch: 'admin',

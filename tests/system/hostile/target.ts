@@ -185,7 +185,7 @@ export class Target {
   }
 
   async dump(): Promise<Dump> {
-    const { links: _links, unmet: _unmet, notices: _notices, ...status } = await this.status();
+    const { links: _links, unmet: _unmet, notices: _notices, noticeCodes: _codes, ...status } = await this.status();
     const store: [string, string][] = [];
     for (let after: string | null = null, more = true; more; ) {
       const request = { after, entriesMax: 10_000 };

@@ -215,6 +215,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     }),
     3: struct({ 1: text('ERR_BUNDLE'), 2: text('what'), 3: text('why') }),
   },
+  fleet: {},
   repairClock: {},
   shutdown: {},
   change: CHANGE,

@@ -13,7 +13,7 @@ import { hasNetworks, Machine } from './network.js';
 
 const CASHIER = fileURLToPath(new URL('cashier.mjs', import.meta.url));
 const ENV = { DEPOT: '10.1.0.1:7070' };
-const LIFETIME_MS = 240_000;
+const LIFETIME_MS = 360_000;
 /** The promise for the tills of one network. */
 const SEEN_MS = 10_000;
 const PATIENCE = { timeout: 200_000, interval: 200 };
@@ -86,7 +86,7 @@ async function expectToSeeEachOther(one, other, patience = { timeout: SEEN_MS, i
 }
 
 test.runIf(hasNetworks)(
-  'a shop sells through an outage, swapped addresses and the end of its certificates',
+  'a shop sells through an outage, swapped addresses, a theft and the end of its certificates',
   { timeout: 1_200_000 },
   async () => {
     const [router, office, ...machines] = await Promise.all(Array.from({ length: 6 }, () => Machine.start()));
@@ -100,6 +100,9 @@ test.runIf(hasNetworks)(
     }
     router.plug(ofTill7, 'shop', '10.2.0.7/24', { gateway: '10.2.0.254' });
     router.plug(ofTill8, 'shop', '10.2.0.8/24', { gateway: '10.2.0.254' });
+    const [ofSpare, ofStolen, ofTill9] = await Promise.all([1, 2, 3].map(() => Machine.start()));
+    for (const [at, machine] of [ofSpare, ofStolen, ofTill9].entries())
+      router.plug(machine, 'head', `10.1.0.${at + 11}/24`, { gateway: '10.1.0.254' });
     router.plug(ofVan, 'road', '192.168.9.2/24', { gateway: '192.168.9.254' });
     router.configure(`echo 1 > /proc/sys/net/ipv4/ip_forward
       nft 'add table ip site
@@ -121,21 +124,23 @@ test.runIf(hasNetworks)(
     const depot = new Site('depot', ofDepot, printed(/^barista server --config depot.*/m), 'certs/replica-depot.crt');
     await depot.start();
 
-    const invite = async (id, machine, isInShop) => {
-      await office.run(`${printed(/^barista invite .*/m, id)} --to ${id}/ ${days}`, ENV);
+    const invite = async (id, machine, isInShop, more = '', sold = 0) => {
+      await office.run(`rm -f ${id}.invite; ${printed(/^barista invite .*/m, id)} --to ${id}/ ${days} ${more}`, ENV);
       office.copyTo(machine, `${id}.invite`);
       await machine.run(printed(/^cat > till\.yaml.*?^END$/ms, id));
       const command = printed(isInShop ? /^barista server .*--discover.*/m : /^barista server --config till.*/m, id);
       const site = new Site(id, machine, command, `${id}.invite`);
+      site.sold = sold;
       await site.start();
       return site;
     };
-    const [till7, till8, van] = await Promise.all([
+    const [till7, till8, van, spare, stolen] = await Promise.all([
       invite('till-7', ofTill7, true),
       invite('till-8', ofTill8, true),
       invite('van', ofVan, false),
+      invite('spare', ofSpare, false),
+      invite('till-9', ofStolen, false),
     ]);
-    const oldEnd = Date.now() + LIFETIME_MS;
     office.copyTo(ofAnnex, 'certs/ca.crt', 'certs/replica-annex.crt', 'certs/replica-annex.key');
     const annex = new Site(
       'annex',
@@ -146,6 +151,36 @@ test.runIf(hasNetworks)(
     await annex.start();
     const sites = [depot, till7, till8, van, annex];
     for (const site of sites.slice(1)) await expectToSeeEachOther(depot, site, PATIENCE);
+
+    const fleet = async () => {
+      const { stdout } = await ofDepot.spawn(`barista fleet --json --at $DEPOT --tls-cert ${depot.cert}`, ENV);
+      const rows = stdout.split('\n').map((line) => JSON.parse(line));
+      const summaryOf = ({ state, release, notices }) =>
+        [
+          state,
+          ...(release === null ? ['unknown'] : []),
+          ...(notices.some(({ code }) => code === 'certificate') ? ['ending'] : []),
+        ].join(' ');
+      return Object.fromEntries(rows.map((row) => [row.id, summaryOf(row)]));
+    };
+    const truth = { annex: 'connected unknown' };
+    const expectFleet = (ids, summary) => {
+      for (const id of ids) truth[id] = summary;
+      return expect.poll(fleet, { ...PATIENCE, interval: 2_000 }).toEqual(truth);
+    };
+    const working = ['depot', 'till-7', 'till-8', 'till-9', 'van'];
+    await expectFleet([...working, 'spare'], 'connected ending');
+
+    // One till goes into a cupboard. Another is stolen, and keeps running.
+    await Promise.all([spare.losePower(), stolen.stopSelling()]);
+    await expectToSeeEachOther(depot, stolen, PATIENCE);
+    const till9 = await invite('till-9', ofTill9, false, '--replace', stolen.sold);
+    const oldEnd = Date.now() + LIFETIME_MS;
+    sites.push(till9);
+    const afterTheft = await depot.sell();
+    await expectToSeeEachOther(depot, till9, PATIENCE);
+    await expectFleet(['spare'], 'absent ending');
+    expect(await stolen.ask('get', afterTheft)).toBe(null);
 
     const swapOvernight = async (address7, address8) => {
       await Promise.all([till7.losePower(), till8.losePower()]);
@@ -158,13 +193,20 @@ test.runIf(hasNetworks)(
     await swapOvernight('10.2.0.8/24', '10.2.0.7/24');
     await expectToSeeEachOther(till7, till8);
     expect(await depot.ask('get', await till7.sell())).toBe(null);
+    await expectFleet(['till-7', 'till-8'], 'absent ending');
 
     restoreUplink();
     for (const till of [till7, till8]) await expectToSeeEachOther(depot, till, PATIENCE);
     const renewed = await office.run(printed(/^barista certs renew .*/m), ENV);
-    expect(renewed.match(/^renewed \S+/gm).sort()).toEqual(sites.map(({ id }) => `renewed ${id}`).sort());
+    expect(renewed.match(/^renewed \S+/gm).sort()).toEqual([...sites, spare].map(({ id }) => `renewed ${id}`).sort());
+    await expectFleet(working, 'connected');
     await sleep(oldEnd + 3_000 - Date.now());
     for (const site of sites.slice(1)) await expectToSeeEachOther(depot, site, PATIENCE);
+    await expectFleet(['spare'], 'absent ending');
+    const again = await office.spawn(printed(/^barista certs renew .*/m), ENV);
+    expect(again).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('replica spare is locked out') });
+    await ofDepot.run(`barista retire spare --at $DEPOT --tls-cert ${depot.cert}`, ENV);
+    delete truth.spare;
 
     // Both invitations have expired by now, and neither till has had these addresses.
     failUplink();
@@ -178,6 +220,7 @@ test.runIf(hasNetworks)(
       const totalOf = async ({ id }) => [id, await site.ask('orders', id), await site.ask('get', `${id}/sales`)];
       await expect.poll(() => Promise.all(sites.map(totalOf)), PATIENCE).toEqual(totals);
     }
+    await expectFleet(working, 'connected');
     await office.run(printed(/^barista user add alice .*/m), { BARISTA_AT: ENV.DEPOT });
     const verify = async () =>
       (await office.spawn('barista verify --tls-cert certs/user-alice.crt --at $DEPOT', ENV)).exitCode;

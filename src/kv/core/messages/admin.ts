@@ -61,10 +61,10 @@ export interface LinkStatus {
   readonly oneWay?: OneWay;
 }
 
-/** The beginning of the notice of a replica that has only a part of a snapshot. A backup looks for it. */
+/** The beginning of the notice of a replica that has only a part of a snapshot. */
 export const CATCHING_UP = 'this replica is catching up';
 
-/** A part of the notice of a replica that lacks the stranded writes of a peer. A backup looks for it. */
+/** A part of the notice of a replica that lacks the stranded writes of a peer. */
 export const STRANDED_AT = 'stranded at replica';
 
 /** A part of the notice of a replica whose certificate ends. The console adds its own for replicas that give none. */
@@ -91,6 +91,8 @@ export interface Status {
   readonly lacks: readonly string[];
   /** Warnings for the operator, with advice: why writes do not replicate, or will soon be refused. */
   readonly notices?: readonly string[];
+  /** The stable code of each notice. Absent if there are none, or if the replica runs release 0.5.0 or earlier. */
+  readonly noticeCodes?: readonly string[];
   /** True if anyone who reaches the replica may read and write: it has no certificates, or an open web port. */
   readonly open?: true;
   /** When the first of its certificates expires, in Unix milliseconds. Absent if it has none. */

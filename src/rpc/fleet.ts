@@ -1,0 +1,108 @@
+import { BaristaError } from '../base/errors.js';
+import type { ReplicaId } from '../base/ids.js';
+import type { Notice } from '../base/notice.js';
+import { type Done, fail } from '../base/outcome.js';
+import type { Principal } from '../base/principal.js';
+import { bool, type Codec, enumeration, list, nullable, optional, recordOf, required } from './codec.js';
+import { clusterName, message, peerName, replicaId, time } from './schema.js';
+
+/* The messages behind `barista fleet`. barista.thrift describes their fields. Times are Unix milliseconds. */
+
+export interface MemberFacts {
+  readonly incarnation: number;
+  readonly release: string;
+  readonly certificatesEnd: number | null;
+  readonly notices: readonly Notice[];
+}
+
+export interface PeerSighting {
+  readonly isConnected: boolean;
+  readonly lostAt: number | null;
+  readonly behindSince: number | null;
+}
+
+/** A replica's statement about itself, with `facts`, or about a linked peer, with `sighting`. */
+export interface FleetRecord {
+  readonly author: ReplicaId;
+  readonly subject: ReplicaId;
+  readonly version: number;
+  readonly facts?: MemberFacts | undefined;
+  readonly sighting?: PeerSighting | undefined;
+}
+
+export interface FleetNews {
+  readonly upTo: number;
+  readonly received: number;
+  readonly records: readonly FleetRecord[];
+}
+
+/** A pull request or its batch, as it travels. */
+export type WithFleetNews<Message> = Message & { readonly fleet?: FleetNews | undefined };
+
+export interface FleetMember {
+  readonly id: string;
+  readonly state: 'connected' | 'absent' | 'revoked' | 'unknown';
+  readonly release: string | null;
+  readonly heardAt: number | null;
+  readonly behindMs: number | null;
+  readonly certificatesEnd: number | null;
+  /** A member needs attention if it has any. */
+  readonly notices: readonly Notice[];
+}
+
+export interface FleetReply {
+  readonly members: readonly FleetMember[];
+}
+
+export type AnswerFleet = (request: unknown, done: Done<FleetReply>, principal: Principal) => void;
+
+const notice = recordOf<Notice>('Notice', { code: required(1, clusterName), text: required(2, message) });
+
+const facts = recordOf<MemberFacts>('MemberFacts', {
+  incarnation: required(1, time),
+  release: required(2, clusterName),
+  certificatesEnd: nullable(3, time),
+  notices: required(4, list(notice)),
+});
+
+const sighting = recordOf<PeerSighting>('PeerSighting', {
+  isConnected: required(1, bool),
+  lostAt: nullable(2, time),
+  behindSince: nullable(3, time),
+});
+
+export const fleetRecord: Codec<FleetRecord> = recordOf<FleetRecord>('FleetRecord', {
+  author: required(1, replicaId),
+  subject: required(2, replicaId),
+  version: required(3, time),
+  facts: optional(4, facts),
+  sighting: optional(5, sighting),
+});
+
+export const fleetNews: Codec<FleetNews> = recordOf<FleetNews>('FleetNews', {
+  upTo: required(1, time),
+  received: required(2, time),
+  records: required(3, list(fleetRecord)),
+});
+
+const state = enumeration<FleetMember['state']>('FleetState', {
+  connected: ['CONNECTED', 1],
+  absent: ['ABSENT', 2],
+  revoked: ['REVOKED', 3],
+  unknown: ['UNKNOWN', 4],
+});
+
+const member = recordOf<FleetMember>('FleetMember', {
+  id: required(1, peerName),
+  state: required(2, state),
+  release: nullable(3, clusterName),
+  heardAt: nullable(4, time),
+  behindMs: nullable(5, time),
+  certificatesEnd: nullable(6, time),
+  notices: required(7, list(notice)),
+});
+
+export const fleetReply: Codec<FleetReply> = recordOf<FleetReply>('FleetReply', { members: required(1, list(member)) });
+
+export const NO_FLEET: AnswerFleet = (_request, done) =>
+  done(fail(new BaristaError('ERR_UNKNOWN_METHOD', 'this server keeps no records of the fleet')));

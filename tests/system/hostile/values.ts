@@ -65,6 +65,7 @@ const CHANGE: Fields = {
   5: list(WireType.struct, [struct({ 4: struct({ 1: text('/a'), 2: i64(1) }) })]),
   6: i32(1),
   7: i64(0),
+  8: text('u'),
 };
 
 export const METHOD_NAMES = Object.keys(METHODS) as readonly MethodName[];
@@ -220,9 +221,9 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   shutdown: {},
   change: CHANGE,
   changeMany: { 1: list(WireType.struct, [struct(CHANGE)]), 2: i32(1) },
-  openSession: { 1: text('c'), 2: i64(1), 3: i64(1), 4: i32(1), 5: i32(1), 6: i64(0) },
-  endSession: { 1: text('c'), 2: i32(1) },
-  keepSession: { 1: text('c'), 2: i32(1) },
+  openSession: { 1: text('c'), 2: i64(1), 3: i64(1), 4: i32(1), 5: i32(1), 6: i64(0), 7: text('u') },
+  endSession: { 1: text('c'), 2: i32(1), 3: text('u') },
+  keepSession: { 1: text('c'), 2: i32(1), 3: text('u') },
   readNode: { 1: i32(1), 2: text('/a'), 3: i32(1), 4: i32(1), 5: bool(true), 6: text('a'), 7: i32(1), 8: bool(true) },
   watchNodes: { 1: i32(1), 2: text('/a'), 3: bool(true), 4: i64(1), 5: i32(1), 6: i32(0), 7: bool(true) },
   groupState: {},
@@ -256,6 +257,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     15: i64(0),
     16: struct({ 1: text('s'), 2: i64(1), 3: text('0') }),
     17: i64(0),
+    18: text('u'),
   },
   copySql: { 1: text('shop'), 2: i64(1), 3: i64(1) },
   sqlDatabases: { 1: text('s'), 2: i32(1) },

@@ -81,7 +81,8 @@ export interface Device extends LocalStore {
   synced(options?: WaitOptions): Promise<void>;
   /**
    * Syncs, and then removes deleted and overwritten values from the storage. That includes the device's writes that every
-   * replica has, which it otherwise keeps for a week in case a server is restored from a backup.
+   * replica has, which it otherwise keeps for a week in case a server is restored from a backup. It also
+   * includes the content of deleted and replaced attachments, and the stored indexes.
    */
   purge(options?: WaitOptions): Promise<void>;
   /**

@@ -35,7 +35,7 @@ import { Collection, Counters, Sets } from './collection.js';
 import type { DeviceCore } from './core/device-core.js';
 import type { FollowMode } from './core/following.js';
 import { isLoaded } from './core/meta.js';
-import type { DeviceStorage } from './core/storage.js';
+import { type DeviceStorage, INDEXES } from './core/storage.js';
 import { dismissProblems, Problems } from './problems.js';
 import { isUnder } from './protocol/values.js';
 
@@ -210,6 +210,11 @@ export class OpenDevice implements Device {
       const advice = 'Call purge again once all replicas are reachable or retired.';
       throw new BaristaError('ERR_TIMEOUT', 'a replica is missing writes of this device', { advice });
     }
+
+    // The blobs go first, because only the core's checkpoint empties the write-ahead log of a storage.
+    await this.#attachments?.purge();
+    // A crash may have left segments of pages that are gone. The next start builds the indexes again.
+    await this.#storage.blobs?.delete(INDEXES);
     return promised((done) => this.core.purge(stable, done));
   }
 

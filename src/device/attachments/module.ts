@@ -55,6 +55,8 @@ export interface AttachmentModule {
   standIn(isNeeded: boolean): void;
   /** The number of contents that a logout would lose. */
   unsent(): Promise<number>;
+  /** Deletes the uploaded or fetched content that its key no longer shows. */
+  purge(): Promise<void>;
   under(prefix: string): DeviceAttachments;
 }
 

@@ -136,6 +136,10 @@ class Transfers implements AttachmentModule {
     for (const id of own) if (this.#contents.problems.has(id)) await this.#discard(id);
   }
 
+  purge(): Promise<void> {
+    return run(this.#contents.purge());
+  }
+
   standIn(isNeeded: boolean): void {
     this.#isStandIn = isNeeded;
     this.#lead();

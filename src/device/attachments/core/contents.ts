@@ -1,6 +1,6 @@
 import { BaristaError } from '../../../base/errors.js';
 import { type Done, succeed } from '../../../base/outcome.js';
-import { runTask, type Task } from '../../../base/task.js';
+import { runTask, type Task, until } from '../../../base/task.js';
 import type { Budget, Use } from './budget.js';
 import { Cache } from './cache.js';
 import { type Entry, evicted, Ledger, type LedgerNotice, pinOf } from './ledger.js';
@@ -135,6 +135,30 @@ export class Contents {
     if (entry === undefined) return done(succeed(undefined));
     this.#share({ kind: 'discarded', id });
     this.ledger.remove(entry, done);
+  }
+
+  /** Deletes the content that its key no longer shows, with its record. Uploads and the content of problems stay. */
+  *purge(): Task<void> {
+    const { ledger } = this;
+    const { keys } = this.#parts;
+    yield* ledger.load();
+
+    // Pins follow their keys in the background, so one may still hold the content of a deleted key.
+    for (const [key, pinned] of [...ledger.pins]) {
+      const hash = (yield* keys.shown(key)) ?? '';
+      if (hash !== pinned && ledger.pins.get(key) === pinned) yield* this.pin({ key, hash });
+    }
+
+    for (const { id, key, hash } of [...ledger.entries.values()]) {
+      const shown = yield* keys.shown(key);
+      const entry = ledger.entries.get(id);
+      if (shown === hash || entry === undefined || entry.isQueued || entry.problem || ledger.isPinned(entry)) continue;
+
+      const { isChanging, problem } = keys.reference(key, hash);
+      // A key that the device does not follow may still refer to content that only one server has.
+      const isNeeded = shown === undefined && entry.stage !== undefined && entry.isReplicated !== true;
+      if (!isChanging && problem === null && !isNeeded) yield* until<void>((done) => ledger.remove(entry, done));
+    }
   }
 
   /** Records new content durably: with the stage `storing` before its first block, and `stored` after its last. */

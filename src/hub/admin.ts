@@ -1,7 +1,8 @@
 import { checkId, checkKey } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import { quoted } from '../base/printable.js';
-import { DEFAULT_FEED, type Engine, newPageId, type Site } from './engine.js';
+import { isReservedKey } from '../base/reserved-keys.js';
+import { DEFAULT_FEED, type Engine, type Erased, newPageId, type Site } from './engine.js';
 import { FEEDS_PER_SITE_MAX, PREFIXES_PER_SITE_MAX } from './limits.js';
 import { hashOfToken, newToken } from './worker/credentials.js';
 
@@ -14,24 +15,27 @@ export interface SiteChanges {
   readonly authority?: string | undefined;
   /** The empty prefix stands for all keys. */
   readonly prefixes?: readonly string[] | undefined;
+  readonly archive?: readonly string[] | undefined;
   readonly isTokenNew?: boolean;
 }
 
 /** Registers a site, or changes its settings. Returns its token if one was created. */
 export async function addSite(engine: Engine, name: string, changes: SiteChanges = {}): Promise<string | null> {
-  const { feeds, authority, prefixes, isTokenNew = false } = changes;
+  const { feeds, authority, prefixes, archive, isTokenNew = false } = changes;
   if ((feeds?.length ?? 0) > FEEDS_PER_SITE_MAX) {
     throw new BaristaError('ERR_OPTION', `a site can receive at most ${FEEDS_PER_SITE_MAX} feeds`);
   }
-  if ((prefixes?.length ?? 0) > PREFIXES_PER_SITE_MAX) {
+  if (Math.max(prefixes?.length ?? 0, archive?.length ?? 0) > PREFIXES_PER_SITE_MAX) {
     throw new BaristaError('ERR_OPTION', `a site can have at most ${PREFIXES_PER_SITE_MAX} prefixes`);
   }
-  const wrong = prefixes?.map((prefix) => (prefix === '' ? null : checkKey(prefix))).find((error) => error !== null);
+  const wrong = [...(prefixes ?? []), ...(archive ?? [])]
+    .map((prefix) => (prefix === '' ? null : checkKey(prefix)))
+    .find((error) => error !== null);
   if (wrong != null) throw wrong;
   await requireNoRename(engine, name);
   const before = await engine.site(name);
-  if (before !== null && (feeds ?? authority ?? prefixes) === undefined && !isTokenNew) {
-    const advice = 'Nothing was changed. To change it, pass --feeds, --prefixes, --site-ca or --new-token.';
+  if (before !== null && (feeds ?? authority ?? prefixes ?? archive) === undefined && !isTokenNew) {
+    const advice = 'Nothing was changed. To change it, pass --feeds, --prefixes, --archive, --site-ca or --new-token.';
     throw new BaristaError('ERR_HUB', `site ${name} is already registered`, { advice });
   }
   const token = isTokenNew || (before === null && authority === undefined) ? newToken() : null;
@@ -40,6 +44,7 @@ export async function addSite(engine: Engine, name: string, changes: SiteChanges
     tokenHash: token === null ? (before?.tokenHash ?? null) : hashOfToken(token),
     authority: authority ?? before?.authority ?? null,
     prefixes: prefixes?.includes('') === true ? null : (prefixes ?? before?.prefixes ?? null),
+    archive,
   });
   return token;
 }
@@ -93,6 +98,23 @@ export async function retryRows(engine: Engine, name: string): Promise<number> {
   await siteNamed(engine, name);
   for (let after: string | null = ''; after !== null; ) after = await engine.retry(name, after);
   return (await engine.rejections()).find(({ site }) => site === name)?.count ?? 0;
+}
+
+/** Removes all that the hub has of a site's key. `feeds` are those of the site that have a value for the key. */
+export async function eraseKey(
+  engine: Engine,
+  site: Site,
+  key: string,
+): Promise<Erased & { readonly feeds: readonly string[] }> {
+  const wrong = checkKey(key);
+  if (wrong !== null) throw wrong;
+  if (isReservedKey(key)) throw new BaristaError('ERR_OPTION', `the key ${quoted(key)} is reserved`);
+  // Some rows would still be under the former name.
+  await requireNoRename(engine, site.name);
+
+  const feeds: string[] = [];
+  for (const feed of site.feeds) if ((await engine.entriesOf(feed, [key]))[0]?.value != null) feeds.push(feed);
+  return { feeds, ...(await engine.erase(site.name, key)) };
 }
 
 /** Removes a replica from the status. It returns with its next contact. */

@@ -95,6 +95,22 @@ export interface Registration {
   readonly prefixes: readonly string[] | null;
 }
 
+export interface NewRegistration extends Registration {
+  /**
+   * The prefixes whose values are archived when they are deleted or replaced. Absent: as before. A site that has never had
+   * this setting archives only the expired values that a later value replaces.
+   */
+  readonly archive?: readonly string[] | undefined;
+}
+
+/** What `Engine.erase` has found. */
+export interface Erased {
+  /** The number of removed values: current, rejected and archived ones. */
+  readonly count: number;
+  /** True if the last that the site sent of the key is a value which has not expired. */
+  readonly isAtSite: boolean;
+}
+
 export interface Credentials extends Pick<Registration, 'tokenHash' | 'authority'> {
   readonly name: string;
   /** The time of the last registration, in Unix milliseconds of the engine; 0 if that is unknown. */
@@ -126,7 +142,7 @@ export interface Engine {
   /** Rejects unless the engine accepts writes. */
   probe(): Promise<void>;
   /** Adds a site and its feeds, or replaces its registration. */
-  register(site: string, registration: Registration): Promise<void>;
+  register(site: string, registration: NewRegistration): Promise<void>;
   site(site: string): Promise<Site | null>;
   sites(): Promise<readonly Site[]>;
   /** The sites that have this name, had it before an unfinished rename, or have it for their cluster. */
@@ -166,6 +182,8 @@ export interface Engine {
   retryLocked(): Promise<void>;
   /** Removes obsolete rows among the next keys after `after`. Returns where to continue; null at the end. */
   sweep(site: string, after: string): Promise<string | null>;
+  /** Removes the values, the state and the archive of a key. A record without a value keeps `isAtSite` for the next call. */
+  erase(site: string, key: string): Promise<Erased>;
   get(site: string, key: string): Promise<Row | null>;
   /** Returns a page of the rows that follow the key `after`, in an order of the engine. '' precedes all keys. */
   rows(site: string, after: string): Promise<readonly Row[]>;
@@ -188,7 +206,7 @@ export interface Engine {
 
 /** Workers refuse another version. A revision only adds to the schema, so workers of earlier ones keep running. */
 export const SCHEMA_VERSION = 1;
-export const SCHEMA_REVISION = 2;
+export const SCHEMA_REVISION = 3;
 
 /** Two states of a key include the same writes if they share this many leading bytes. */
 export const STATE_HEAD_BYTES = 11;

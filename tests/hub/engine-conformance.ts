@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { removeSite, renameSite, retryRows } from '../../src/hub/admin.js';
+import { addSite, removeSite, renameSite, retryRows } from '../../src/hub/admin.js';
 import { MISSED_REASON, newPageId } from '../../src/hub/engine.js';
 import { JSON_DEPTH_MAX, PAGE_ROWS_MAX, SWEEP_ROWS_MAX, UNKNOWN_SITES_MAX } from '../../src/hub/limits.js';
 import { loadList } from '../../src/hub/lists.js';
@@ -88,6 +88,7 @@ export const allRows = (engine, site) => allPages((last) => engine.rows(site, la
  * - `keysWithJson(url, site)` and `keysWithTotal(url, site, digits)`: queries of head office. The second finds the
  *   values whose field `total` equals an integer.
  * - `refuse(url, site)`: makes the database reject the value `bad` for the site. Returns the function that ends that.
+ * - `archived(url, site)`: returns the site's archive, with `key`, `value`, `json` and `reason`.
  * - `versionOf(url, site, key)`: returns something that changes whenever the row is written.
  */
 export function runEngineConformance(database) {
@@ -143,7 +144,109 @@ export function runEngineConformance(database) {
     const site = await newSite();
     await commit(site, [row('a', '1')]);
     await engine.init();
-    expect([await engine.version(), await contentOf(site)]).toEqual([{ version: 1, revision: 2 }, { a: '1' }]);
+    expect([await engine.version(), await contentOf(site)]).toEqual([{ version: 1, revision: 3 }, { a: '1' }]);
+  });
+
+  const archiveOf = async (site) =>
+    (await database.archived(url, site)).map(({ key, value, reason }) => `${key} ${value} ${reason}`).sort();
+  const expired = (key, value) => ({ ...row(key, value), expires: 1_000 });
+
+  async function archivingSite(archive) {
+    const site = await newSite();
+    await addSite(engine, site, { archive });
+    return site;
+  }
+
+  test('the archive has each deleted, expired and replaced value of the chosen prefixes once', async () => {
+    const site = await archivingSite(['s%/', '$t']);
+    await addSite(engine, site, { isTokenNew: true });
+    const first = [
+      row('s%/1', '{"cents":1}'),
+      expired('s%/2', 'b'),
+      row('s%/3', 'c'),
+      row('sa/1', 'x'),
+      expired('x', 'x'),
+    ];
+    await commit(site, [...first, row('$t', 'swept'), row('s%/4', 'same')]);
+    const later = [row('s%/1', null, '2'), row('s%/2', 'B', '2'), row('s%/3', 'C'), row('sa/1', null), row('x', 'y')];
+    const page = await pageOf(site, later);
+    expect([await engine.commit(site, page), await engine.commit(site, page)]).toEqual([[], null]);
+
+    // After a reset, a restored site sends a deleted value again, and has lost another.
+    await commit(site, [first[0], ...later.slice(1), row('s%/4', 'same')], { copy: 1, isWhole: true });
+    await sweep(site);
+    await commit(site, later);
+    await commit(site, [row('s%/1', 'late', '3')]);
+    const expected = ['$t swept deleted', 's%/1 {"cents":1} deleted', 's%/2 b expired', 's%/3 c replaced'];
+    expect(await archiveOf(site)).toEqual(expected);
+
+    await renameSite(engine, site, 'archiving');
+    expect([await archiveOf(site), await archiveOf('archiving')]).toEqual([[], expected]);
+    expect((await database.archived(url, 'archiving')).flatMap(({ json }) => json ?? [])).toEqual([{ cents: 1 }]);
+    await removeSite(engine, 'archiving');
+    expect(await archiveOf('archiving')).toEqual([]);
+  });
+
+  test('a rejected value is archived if the site drops it, and not if a retry stores it', async () => {
+    const site = await archivingSite(['']);
+    const allow = await database.refuse(url, site);
+    expect(
+      await engine.commit(
+        site,
+        await pageOf(
+          site,
+          [...'abc'].map((key) => row(key, 'bad')),
+        ),
+      ),
+    ).toHaveLength(3);
+    await allow();
+    await commit(site, [row('a', null, '2'), row('b', 'good', '2')]);
+    await retryRows(engine, site);
+    expect(await archiveOf(site)).toEqual(['a bad rejected', 'b bad rejected']);
+  });
+
+  test('without chosen prefixes, the archive has only the expired values that were replaced', async () => {
+    const sites = [await newSite(), await archivingSite([])];
+    for (const site of sites) {
+      await commit(site, [expired('a', 'sale'), expired('b', '1'), row('c', '1'), row('d', '1')]);
+      await commit(site, [row('a', 'refund', '2'), row('b', null, '2'), row('c', '2', '2'), row('d', null, '2')]);
+    }
+    expect(await Promise.all(sites.map(archiveOf))).toEqual([['a sale expired'], []]);
+  });
+
+  test('any key and value can be archived and erased, and the marks of devices are not archived', async () => {
+    const site = await archivingSite(['']);
+    const keys = [...ODD_KEYS, '\0barista-mark/phone'];
+    await commit(
+      site,
+      keys.map((key) => row(key, randomBytes(30_000))),
+    );
+    await commit(
+      site,
+      keys.map((key) => row(key, null)),
+    );
+    expect(await archiveOf(site)).toHaveLength(ODD_KEYS.length);
+    for (const key of ODD_KEYS) expect(await engine.erase(site, key)).toEqual({ count: 1, isAtSite: false });
+    expect(await archiveOf(site)).toEqual([]);
+  });
+
+  test('an erasure removes all values of one key, and knows that the site has it until the site deletes it', async () => {
+    const [site, other] = [await archivingSite(['']), await archivingSite([''])];
+    const state = Buffer.from('a state with an earlier value');
+    for (const name of [site, other])
+      for (const value of ['1', '2']) await commit(name, [{ ...row('c/1', value), state }, row('c/10', value)]);
+    const allow = await database.refuse(url, site);
+    expect(await engine.commit(site, await pageOf(site, [{ ...row('c/1', 'bad'), state }]))).toHaveLength(1);
+    await allow();
+
+    expect(await engine.erase(site, 'c/1')).toEqual({ count: 3, isAtSite: true });
+    expect(await engine.erase(site, 'c/1')).toEqual({ count: 0, isAtSite: true });
+    expect(await engine.statesOf(site, ['c/1'])).toEqual([row('c/1', null, '')]);
+    await commit(site, [{ ...row('c/1', null, '3'), state }]);
+    expect(await engine.erase(site, 'c/1')).toEqual({ count: 0, isAtSite: false });
+    expect((await engine.statesOf(site, ['c/1']))[0]?.state).toBeUndefined();
+    expect([await contentOf(site), await archiveOf(site)]).toEqual([{ 'c/10': '2' }, ['c/10 1 replaced']]);
+    expect(await archiveOf(other)).toEqual(['c/1 1 replaced', 'c/10 1 replaced']);
   });
 
   test('a new registration keeps the position', async () => {

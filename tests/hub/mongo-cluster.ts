@@ -86,6 +86,20 @@ export class MongoCluster {
     });
   }
 
+  /** The number of documents in `rows` that the shards examine during `work`. */
+  async documentsRead(url, work) {
+    const { pathname } = new URL(url);
+    const nodes = await Promise.all(SHARDS.map((shard) => this.primaryOf(shard)));
+    const atEach = (call) =>
+      Promise.all(
+        nodes.map((node) => inMongo(`mongodb://${this.#addressOf(node)}${pathname}?directConnection=true`, call)),
+      );
+    await atEach((db) => db.command({ profile: 2 }));
+    await work();
+    const calls = await atEach((db) => db.collection('system.profile').find({ 'command.find': 'rows' }).toArray());
+    return calls.flat().reduce((sum, { docsExamined = 0 }) => sum + docsExamined, 0);
+  }
+
   async end() {
     await Promise.all(this.#children.map((_, node) => this.kill(node)));
     rmSync(this.#folder, { recursive: true, force: true });

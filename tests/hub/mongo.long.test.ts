@@ -4,8 +4,11 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { Decimal128 } from 'mongodb';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { addSite, renameSite } from '../../src/hub/admin.js';
+import { hashOfToken, sitesFor } from '../../src/hub/worker/credentials.js';
 import { pageOf } from '../support/as-printed.js';
 import { releaseWithFormat3 } from '../system/releases/released.js';
+import { runArchiveStories } from './archive-stories.js';
 import { Chain, untilHas } from './chain.js';
 import { runEngineConformance } from './engine-conformance.js';
 import { runKills } from './kills.js';
@@ -34,7 +37,24 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
         .toArray(),
     );
 
+  const archived = (url, site) => inMongo(url, (db) => db.collection('archive').find({ site }).toArray());
+
+  runArchiveStories({
+    archived,
+    create: () => cluster.newDatabase(),
+    insert: (url, key, value) =>
+      inMongo(url, (db) => db.collection('rows').insertOne({ site: 'shop', key, value, stamp: '1@till#1', copy: 0 })),
+    dump: (url) =>
+      inMongo(url, async (db) => {
+        const all = await Promise.all(
+          ['rows', 'states', 'archive'].map((name) => db.collection(name).find().toArray()),
+        );
+        return all.flat().flatMap(Object.values).join();
+      }),
+  });
+
   runEngineConformance({
+    archived,
     create: () => cluster.newDatabase(),
     keysWithJson: (url, site) => keysWhere(url, { site, json: { $exists: true } }),
     keysWithTotal: (url, site, total) => keysWhere(url, { site, 'json.total': Decimal128.fromString(total) }),
@@ -48,6 +68,23 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
         url,
         async (db) => (await storedSince(db, began)).filter((it) => it.startsWith(`${site} ${key} `)).length,
       ),
+  });
+
+  test('a login reads the document of its own site, also after a rename', async () => {
+    const url = cluster.newDatabase();
+    const { engine, worker } = await Chain.start(url);
+    worker.close();
+    const tokens = [];
+    for (let i = 0; i < 20; i++) tokens.push(await addSite(engine, `shop-${i}`));
+    await renameSite(engine, 'shop-1', 'oslo');
+
+    const read = await cluster.documentsRead(url, async () => {
+      for (const [i, name] of ['shop-0', 'oslo'].entries())
+        expect(
+          await sitesFor({ cluster: `shop-${i}`, tokenHash: hashOfToken(tokens[i]), chain: [] }, engine),
+        ).toMatchObject([{ name }]);
+    });
+    expect(read).toBe(2);
   });
 
   test('a revocation follows the registration, although the clock has gone back', async () => {

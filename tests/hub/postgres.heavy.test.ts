@@ -30,6 +30,7 @@ describe.skipIf(MISSING !== null)('PostgreSQL as an engine', () => {
       await sql(url, `alter table hub.values add constraint no_bad check (site <> '${site}' or value <> 'bad')`);
       return () => sql(url, 'alter table hub.values drop constraint no_bad');
     },
+    archived: (url, site) => sql(url, 'select * from hub.archive where site = $1', [site]),
     versionOf: (url, ...row) => sql(url, 'select xmin from hub.values where site = $1 and key = $2', row),
   });
 

@@ -20,6 +20,7 @@ const ARGUMENTS = {
   delete: ['KEY'],
   load: ['FILE'],
   get: ['SITE', 'KEY'],
+  erase: ['SITE', 'KEY'],
   status: [],
   restore: ['SITE'],
   reset: ['SITE'],
@@ -38,6 +39,7 @@ export interface HubFlags {
   readonly logLevel: LogLevel;
   readonly feeds?: readonly string[];
   readonly prefixes?: readonly string[];
+  readonly archive?: readonly string[] | false;
   readonly siteCa?: string;
   readonly newToken?: true;
   readonly feed: string;
@@ -70,7 +72,7 @@ Actions:
   revoke SITE    reject the site's token and certificates; its rows stay
   rename SITE NAME
                  rename a site and its rows; its replicas need no change
-  remove SITE    delete a site and its rows; requires --yes
+  remove SITE    delete a site, its rows and its archive; requires --yes
   forget SITE REPLICA
                  drop a replica that is gone from the status
   retry SITE     try again to store the rows that were set aside
@@ -78,6 +80,7 @@ Actions:
   delete KEY     delete a key at the sites of a feed
   load FILE      send the changes in a CSV or JSON Lines file to a feed
   get SITE KEY   print a site's value
+  erase SITE KEY remove a key's values, state and archive; requires --yes
   status         print each replica's last contact, backlog and feeds
   restore SITE   create a data directory from the site's rows
   reset SITE     have the site send everything again, and then remove the rows
@@ -85,7 +88,8 @@ Actions:
 
 Exit status:
   0  success
-  1  failure, an absent key, or a site listed by status --behind
+  1  failure, an absent key, a site listed by status --behind, or an erased key
+     that the site or a feed may still have
   2  invalid option
 
 Examples:
@@ -127,6 +131,12 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
       'for add: send only the keys with these prefixes, separated by commas; "" for all keys',
       prefixes,
     )
+    .option(
+      '--archive <prefixes>',
+      'for add: archive the deleted, expired and replaced values under these prefixes; "" for all keys',
+      prefixes,
+    )
+    .option('--no-archive', 'for add: archive nothing more')
     .option('--site-ca <file>', "for add: accept replica certificates from the site's CA, and create no token")
     .option('--new-token', "for add: replace the site's token")
     .option('--feed <name>', 'for put, delete and load: the feed', id, 'all')
@@ -136,7 +146,7 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
     .option('--json', 'for status and serve: print JSON')
     .option('--id <id>', 'for restore: the ID of the new replica', id)
     .option('--data-dir <dir>', 'for restore: an empty or new directory')
-    .option('--yes', 'for reset and remove: confirm it')
+    .option('--yes', 'for erase, reset and remove: confirm it')
     .addHelpText('after', HELP);
   const formats = formOptions();
   for (const option of formats)
@@ -151,6 +161,7 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
       ...Object.fromEntries(serving.map((name) => [name, ['serve'] as const])),
       feeds: ['add'],
       prefixes: ['add'],
+      archive: ['add'],
       siteCa: ['add'],
       newToken: ['add'],
       feed: ['put', 'delete', 'load'],
@@ -161,7 +172,7 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
       json: ['status', 'serve'],
       id: ['restore'],
       dataDir: ['restore'],
-      yes: ['reset', 'remove'],
+      yes: ['erase', 'reset', 'remove'],
     });
     if (action === 'restore' && (flags.id === undefined || !flags.dataDir)) {
       throw new BaristaError('ERR_OPTION', 'hub restore requires --id and --data-dir');

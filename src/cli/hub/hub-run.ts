@@ -33,6 +33,7 @@ export async function runHub(request: HubRequest): Promise<number> {
     await requireSchema(engine);
     if (request.action === 'get') return await get(engine, request);
     if (request.action === 'status') return await status(engine, request);
+    if (request.action === 'erase') return await (await import('./erase-run.js')).erase(engine, request);
     await change(engine, request);
     return 0;
   } finally {
@@ -79,13 +80,18 @@ async function change(engine: Engine, request: HubRequest): Promise<void> {
   }
 }
 
-async function add(engine: Engine, site: string, { feeds, prefixes, siteCa, newToken }: HubRequest): Promise<void> {
+async function add(
+  engine: Engine,
+  site: string,
+  { feeds, prefixes, archive, siteCa, newToken }: HubRequest,
+): Promise<void> {
   const wrong = checkId(site);
   if (wrong !== null) throw wrong;
   const authorities = siteCa === undefined ? undefined : loadCredentials({ ca: siteCa }).authorities;
   const token = await addSite(engine, site, {
     feeds,
     prefixes,
+    archive: archive === false ? [] : archive,
     authority: authorities?.join(''),
     isTokenNew: newToken === true,
   });

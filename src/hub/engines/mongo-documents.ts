@@ -10,13 +10,15 @@ import {
   type Site,
   STATE_HEAD_BYTES,
 } from '../engine.js';
-import { PAGE_BYTES_MAX, PAGE_ROWS_MAX } from '../limits.js';
+import { PAGE_BYTES_MAX, PAGE_ROWS_MAX, STATEMENT_MS_MAX } from '../limits.js';
 
 export type Collection = Driver.Collection<Driver.Document & { _id?: string | Driver.Document }>;
 export type InSession = { readonly session: Driver.ClientSession };
 
 /** A site's own document has this key, which no row has. It lies beside the rows, so most commits involve one shard. */
 export const SITE_KEY = '';
+
+export const WITHOUT_JSON = { projection: { json: 0 }, maxTimeMS: STATEMENT_MS_MAX } as const;
 
 export interface StoredEntry {
   readonly key: string;
@@ -30,7 +32,8 @@ export interface StoredRow extends StoredEntry {
   readonly expires?: Date;
   readonly state?: Uint8Array;
   readonly copy: number;
-  readonly kind?: RowKind;
+  /** `erased` stands for a value that the operator has removed, and that the site still has. */
+  readonly kind?: RowKind | 'erased';
   readonly isRejected?: true;
   readonly reason?: string;
 }
@@ -39,6 +42,7 @@ export interface StoredSite extends Omit<Registration, 'prefixes'> {
   readonly site: string;
   readonly position: Position;
   readonly prefixes?: readonly string[] | null;
+  readonly archive?: readonly string[];
   readonly cluster?: string;
   readonly renamedFrom?: string;
   readonly registeredAt?: Date;

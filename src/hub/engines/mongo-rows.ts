@@ -1,8 +1,9 @@
 import type * as Driver from 'mongodb';
-import { kindOf, MISSED_REASON, type Row } from '../engine.js';
-import { PAGE_ROWS_MAX, STATEMENT_MS_MAX } from '../limits.js';
+import { type Erased, kindOf, MISSED_REASON, type Row } from '../engine.js';
+import { PAGE_ROWS_MAX } from '../limits.js';
 import { bsonOf } from './bson.js';
 import { isStorableJson } from './json.js';
+import { type ArchivingSite, hasExpired, MongoArchive } from './mongo-archive.js';
 import {
   type Collection,
   documentOf,
@@ -11,9 +12,8 @@ import {
   pageOf,
   rowOf,
   type StoredRow,
+  WITHOUT_JSON,
 } from './mongo-documents.js';
-
-export const WITHOUT_JSON = { projection: { json: 0 }, maxTimeMS: STATEMENT_MS_MAX } as const;
 
 /** The fields that a row may lack. */
 const OPTIONAL = ['json', 'expires', 'state'];
@@ -32,17 +32,19 @@ export class RowsRefused extends Error {
 export class MongoRows {
   readonly values: Collection;
   readonly others: Collection;
+  readonly archive: MongoArchive;
   readonly #driver: typeof Driver;
 
   constructor(driver: typeof Driver, db: Driver.Db) {
     this.#driver = driver;
+    this.archive = new MongoArchive(driver, db);
     this.values = db.collection('rows');
     this.others = db.collection('states');
   }
 
   /** Stores rows, except that those with a reason in `refused` are set aside. Throws RowsRefused. */
   async store(
-    { site, copy, hasReasons }: { readonly site: string; readonly copy: number; readonly hasReasons: boolean },
+    { site, archive, copy, hasReasons }: ArchivingSite & { readonly copy: number; readonly hasReasons: boolean },
     rows: readonly Row[],
     refused: ReadonlyMap<string, string>,
     inSession: InSession,
@@ -51,8 +53,15 @@ export class MongoRows {
     const puts = accepted.filter((row) => kindOf(row) === 'value');
     const gone = accepted.filter((row) => kindOf(row) === 'deleted' || kindOf(row) === 'missed');
     const among = (some: readonly Row[]): Driver.Document => ({ site, key: { $in: some.map(({ key }) => key) } });
+    if (hasReasons) await this.archive.beforeDroppingRejected({ site, archive }, among(rows), rows, inSession);
+    await this.archive.beforeDelete(
+      { site, archive },
+      gone.map(({ key }) => key),
+      {},
+      inSession,
+    );
     if (gone.length > 0) await this.values.deleteMany(among(gone), inSession);
-    if (puts.length > 0) await this.#put(site, puts, copy, inSession);
+    if (puts.length > 0) await this.#put({ site, archive }, puts, copy, inSession);
     // The site has replaced a value that the database rejected. If the rejected row stayed, replicas would fetch it as
     // the newer one, and `barista hub retry` would write it over the new value.
     if (puts.length > 0 && hasReasons)
@@ -70,6 +79,23 @@ export class MongoRows {
     const replaced = changed.filter(({ key }) => stored.has(key));
     if (replaced.length > 0) await this.others.deleteMany(among(replaced), inSession);
     if (documents.length > 0) await this.others.insertMany(documents, inSession);
+  }
+
+  /** See `Engine.erase`. */
+  async erase(site: string, key: string, copy: number, inSession: InSession): Promise<Erased> {
+    const take = async (from: Collection): Promise<StoredRow | null> =>
+      (await from.findOneAndDelete({ site, key }, { ...inSession, ...WITHOUT_JSON })) as StoredRow | null;
+    const stored = await take(this.values);
+    const other = await take(this.others);
+    const { deletedCount } = await this.archive.documents.deleteMany({ site, key }, inSession);
+
+    const latest = stored === null || other?.isRejected === true ? other : stored;
+    const isAtSite = latest !== null && (latest.value !== null || latest.kind === 'erased') && !hasExpired(latest);
+    if (isAtSite) {
+      const row = { key, value: null, stamp: '', expires: rowOf(latest).expires };
+      await this.others.insertOne({ ...documentOf(site, row, copy), kind: 'erased' }, inSession);
+    }
+    return { count: deletedCount + [stored, other].filter((it) => it?.value != null).length, isAtSite };
   }
 
   /** See `Engine.states`. */
@@ -117,9 +143,15 @@ export class MongoRows {
   }
 
   /** New rows are inserted together. An upsert for each is planned separately, and costs far more. */
-  async #put(site: string, rows: readonly Row[], copy: number, inSession: InSession): Promise<void> {
+  async #put(
+    { site, archive }: ArchivingSite,
+    rows: readonly Row[],
+    copy: number,
+    inSession: InSession,
+  ): Promise<void> {
     const stored = await this.#find(this.values, site, rows, inSession);
     const changed = rows.filter((row) => !isStored(row, copy, stored.get(row.key)));
+    await this.archive.beforePut({ site, archive }, changed, stored, inSession);
     const ordered = [...changed.filter(({ key }) => stored.has(key)), ...changed.filter(({ key }) => !stored.has(key))];
     const operations = ordered.map((row): Driver.AnyBulkWriteOperation<Driver.Document> => {
       const document = documentOf(site, row, copy);

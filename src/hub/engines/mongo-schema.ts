@@ -5,8 +5,8 @@ import { SITE_KEY } from './mongo-documents.js';
 const NAMESPACE_EXISTS = 48;
 const SHARD_KEY = { site: 'hashed', key: 1 } as const;
 
-/** Creates the collections, indexes and views that are missing. `isUpgrade` says that `rows` may have documents. */
-export async function createSchema(client: Driver.MongoClient, isUpgrade: boolean): Promise<void> {
+/** Creates the collections, indexes and views that are missing. `revision` is 0 for a new hub. */
+export async function createSchema(client: Driver.MongoClient, revision: number): Promise<void> {
   const db = client.db();
   const admin = client.db('admin');
   const { msg, setName } = await admin.command({ hello: 1 });
@@ -17,12 +17,15 @@ export async function createSchema(client: Driver.MongoClient, isUpgrade: boolea
   }
   const rows = db.collection('rows');
   const states = db.collection('states');
-  const added = isUpgrade ? [states] : [rows, states];
+  // Each revision has added one of these.
+  const added = [rows, states, db.collection('archive')].slice(revision);
   for (const collection of added) {
     if (isSharded) await admin.command({ shardCollection: collection.namespace, key: SHARD_KEY });
     else await collection.createIndex(SHARD_KEY);
   }
   await rows.createIndex({ key: 1 }, { name: 'sites', partialFilterExpression: { key: SITE_KEY } });
+  // Only the documents of renamed sites have these fields.
+  await rows.createIndexes(['cluster', 'renamedFrom'].map((name) => ({ name, key: { [name]: 1 }, sparse: true })));
   await states.createIndex(
     { site: 1, key: 1 },
     { name: 'reasons', partialFilterExpression: { reason: { $exists: true } } },
@@ -51,6 +54,6 @@ export async function createSchema(client: Driver.MongoClient, isUpgrade: boolea
     });
   }
   // The documents of release 0.2.0 have a random `_id`. Without a shard key, only a pre-image names a deleted one.
-  if (isUpgrade && !isSharded)
+  if (revision === 1 && !isSharded)
     await db.command({ collMod: rows.collectionName, changeStreamPreAndPostImages: { enabled: true } });
 }

@@ -9,13 +9,14 @@ import {
   DEFAULT_FEED,
   type Engine,
   type Entry,
+  type Erased,
   type FeedEntry,
   kindOf,
   lagOf,
+  type NewRegistration,
   newPageId,
   type Page,
   type Position,
-  type Registration,
   type Rejections,
   type Report,
   type Row,
@@ -45,8 +46,9 @@ import {
   type StoredRow,
   type StoredSite,
   siteOf,
+  WITHOUT_JSON,
 } from './mongo-documents.js';
-import { MongoRows, RowsRefused, WITHOUT_JSON } from './mongo-rows.js';
+import { MongoRows, RowsRefused } from './mongo-rows.js';
 import { createSchema } from './mongo-schema.js';
 
 /** How long a transaction is attempted again. The driver's `withTransaction` would outlast the call by 90 seconds. */
@@ -119,7 +121,7 @@ export class MongoEngine implements Engine {
   async init(): Promise<void> {
     const found = await this.version();
     if ((found?.revision ?? 0) >= SCHEMA_REVISION) return;
-    await createSchema(this.#client, found !== null);
+    await createSchema(this.#client, found?.revision ?? 0);
     await this.#addFeed(DEFAULT_FEED);
     const $max = { version: SCHEMA_VERSION, revision: SCHEMA_REVISION };
     await this.#versions.updateOne({ _id: 'hub' }, { $max }, { upsert: true });
@@ -136,10 +138,10 @@ export class MongoEngine implements Engine {
     await this.#versions.updateOne({ _id: 'hub' }, { $currentDate: { probedAt: true } }, LIMITED);
   }
 
-  async register(site: string, { feeds, tokenHash, authority, prefixes }: Registration): Promise<void> {
+  async register(site: string, { feeds, tokenHash, authority, prefixes, archive }: NewRegistration): Promise<void> {
     for (const feed of feeds) await this.#addFeed(feed);
     const position: Position = { page: newPageId(), cursor: null, copy: 0, isWhole: false };
-    const fields = { feeds, tokenHash, authority, prefixes };
+    const fields = { feeds, tokenHash, authority, prefixes, ...(archive && { archive }) };
     // The fixed `_id` keeps concurrent calls from inserting two documents.
     const $setOnInsert = { _id: site, position, ...fields };
     await this.#sites.updateOne({ site, key: SITE_KEY }, { $setOnInsert }, { upsert: true, ...LIMITED });
@@ -157,8 +159,12 @@ export class MongoEngine implements Engine {
     return this.#sitesWhere({});
   }
 
-  sitesOf(cluster: string): Promise<readonly Site[]> {
-    return this.#sitesWhere({ $or: [{ site: cluster }, { cluster }, { renamedFrom: cluster }] });
+  async sitesOf(cluster: string): Promise<readonly Site[]> {
+    // With the empty key in this filter, the server could choose the index of all sites, and read each of them.
+    const renamed = this.#sites.find<StoredSite>({ $or: [{ cluster }, { renamedFrom: cluster }] }, LIMITED);
+    const named = await this.site(cluster);
+    const others = (await renamed.toArray()).map(siteOf).filter(({ name }) => name !== named?.name);
+    return others.concat(named ?? []).sort((a, b) => compareKeys(a.name, b.name));
   }
 
   credentials(since: number): Promise<readonly Credentials[]> {
@@ -206,7 +212,7 @@ export class MongoEngine implements Engine {
         else await this.#insertValues(to, page, inSession);
         return true;
       }
-      return false;
+      return this.#rows.archive.move(from, to, inSession);
     });
     if (isMoved) return true;
     await this.#replicas.deleteMany({ site: from }, LIMITED);
@@ -269,11 +275,11 @@ export class MongoEngine implements Engine {
       const old = await this.#sites.findOneAndUpdate(
         { site, key: SITE_KEY, 'position.page': follows },
         { $set, ...($currentDate && { $currentDate }) } as Driver.Document,
-        { ...inSession, ...LIMITED, projection: { hasReasons: 1 } },
+        { ...inSession, ...LIMITED, projection: { hasReasons: 1, archive: 1 } },
       );
       if (old === null) return null;
       await this.#rows.store(
-        { site, copy: position.copy, hasReasons: old['hasReasons'] === true },
+        { site, archive: old['archive'], copy: position.copy, hasReasons: old['hasReasons'] === true },
         rows,
         refused,
         inSession,
@@ -309,7 +315,7 @@ export class MongoEngine implements Engine {
       await this.#rows.others.updateMany(missed, { $set: { kind: 'deleted' }, $unset: { reason: true } }, inSession);
       const rejected = stored.filter(({ isRejected }) => isRejected).map(rowOf);
       await this.#rows.store(
-        { site, copy: old?.['position'].copy ?? 0, hasReasons: true },
+        { site, archive: old?.['archive'], copy: old?.['position'].copy ?? 0, hasReasons: true },
         rejected,
         refused,
         inSession,
@@ -323,7 +329,7 @@ export class MongoEngine implements Engine {
   async retryLocked(): Promise<void> {}
 
   async sweep(site: string, after: string): Promise<string | null> {
-    const position = (await this.site(site))?.position;
+    const { position, archive } = (await this.#sites.findOne<StoredSite>({ site, key: SITE_KEY }, LIMITED)) ?? {};
     if (position?.isWhole !== true) return null;
     const earlier = { site, copy: { $lt: position.copy } };
     const next = this.#sites.find<StoredRow>(
@@ -336,13 +342,22 @@ export class MongoEngine implements Engine {
     const isLive = { $or: [{ expires: { $exists: false } }, { $expr: { $gt: ['$expires', '$$NOW'] } }] };
     // Outside a transaction, a shard deletes rows one by one, and far more slowly.
     await this.#atomically(async (inSession) => {
+      await this.#rows.archive.beforeDelete({ site, archive }, keys, { ...earlier, ...isLive }, inSession);
       await this.#rows.values.deleteMany({ ...earlier, key: { $in: keys }, ...isLive }, inSession);
-      await this.#rows.others.deleteMany(
-        { ...earlier, key: { $gt: after, ...(last !== null && { $lte: last }) } },
-        inSession,
-      );
+      const others = { ...earlier, key: { $gt: after, ...(last !== null && { $lte: last }) } };
+      await this.#rows.archive.beforeDroppingRejected({ site, archive }, others, [], inSession);
+      await this.#rows.others.deleteMany(others, inSession);
     });
     return last;
+  }
+
+  erase(site: string, key: string): Promise<Erased> {
+    return this.#persistently(async (inSession) => {
+      // This write conflicts with that of a page, which may archive the value.
+      const options = { ...inSession, ...LIMITED };
+      const old = await this.#sites.findOneAndUpdate({ site, key: SITE_KEY }, { $inc: { erasures: 1 } }, options);
+      return this.#rows.erase(site, key, old?.['position'].copy ?? 0, inSession);
+    });
   }
 
   async get(site: string, key: string): Promise<Row | null> {

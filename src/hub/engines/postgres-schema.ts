@@ -1,4 +1,5 @@
 import { DEFAULT_FEED, SCHEMA_REVISION, SCHEMA_VERSION } from '../engine.js';
+import { ARCHIVE } from './postgres-archive.js';
 import { CHANGE, FUNCTIONS } from './postgres-functions.js';
 
 /** The tables of release 0.2.0. `create schema if not exists` would need a privilege even if the schema exists. */
@@ -48,13 +49,13 @@ insert into hub.schema_version values (${SCHEMA_VERSION}) on conflict do nothing
 `;
 
 /** A worker need not own the tables. Each role that may update the sites gets the same privileges on the new tables. */
-const GRANTS = `do $$ declare granted record; begin
+const grantsOn = (tables: string): string => `do $$ declare granted record; begin
   for granted in
     select grantee::regrole as role, string_agg(distinct privilege_type, ', ') as privileges
     from pg_class, aclexplode(relacl) where oid = 'hub.sites'::regclass and grantee not in (0, relowner)
     group by grantee having bool_or(privilege_type = 'UPDATE')
   loop
-    execute format('grant %s on hub.states, hub.replicas, hub.feed_gaps, hub.unknown_sites, hub.schema_revision to %s',
+    execute format('grant %s on ${tables} to %s',
       granted.privileges, granted.role);
   end loop;
 end $$;`;
@@ -119,7 +120,7 @@ create table if not exists hub.unknown_sites (
   is_dismissed boolean not null
 );
 create table if not exists hub.schema_revision (revision integer primary key, probed_at timestamptz);
-${GRANTS}
+${grantsOn('hub.states, hub.replicas, hub.feed_gaps, hub.unknown_sites, hub.schema_revision')}
 create or replace view hub.changes as
   select site, key, false as is_deleted, value, json, stamp, expires, key_bytes, value_bytes, changed, changed_at
   from hub.values
@@ -139,11 +140,16 @@ create trigger barista_deleted after delete on hub.values for each row
   when (old.expires is null or old.expires > now()) execute function hub.note_delete();
 drop trigger if exists barista_truncated on hub.values;
 create trigger barista_truncated after truncate on hub.values execute function hub.note_truncate();
+`;
+
+const THIRD_REVISION = `
+${ARCHIVE}
+${grantsOn('hub.archive')}
 insert into hub.schema_revision values (${SCHEMA_REVISION}) on conflict do nothing;
 `;
 
-/** One transaction. The lock serializes concurrent runs, which `if not exists` alone does not. */
-export const SCHEMA = `
+/** Upgrades from a revision, in one transaction. The lock serializes concurrent runs, which `if not exists` alone does not. */
+export const schemaAfter = (revision: number): string => `
 select pg_advisory_xact_lock(hashtext('barista hub init'));
-${FIRST_REVISION}
-${SECOND_REVISION}`;
+${revision < 2 ? FIRST_REVISION + SECOND_REVISION : ''}
+${THIRD_REVISION}`;

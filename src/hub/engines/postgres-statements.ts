@@ -15,6 +15,7 @@ export const SITE = `${CREDENTIALS}, coalesce(cluster, site) as cluster, renamed
 const CONTACT = `site, report::json, ${milliseconds('first_at')} as "firstAt", ${milliseconds('contact_at')} as "contactAt",
   ${milliseconds('caught_up_at')} as "caughtUpAt"`;
 const ROW = `key, key_bytes, value, value_bytes, stamp, ${milliseconds('expires')} as expires`;
+const ARCHIVED = 'key, value, json, stamp, expires, key_bytes, value_bytes, reason, archived_at, digest';
 const VALUE_SIZE = 'octet_length(key) + coalesce(octet_length(value), octet_length(value_bytes), 0)';
 const ENTRY_SIZE = 'coalesce(octet_length(key), 0) + coalesce(octet_length(value_bytes), 0)';
 const STATE_SIZE = `coalesce(${VALUE_SIZE}, 0) + coalesce(octet_length(state), 0)`;
@@ -56,8 +57,10 @@ export const STATEMENTS = {
   // Each registration is later than the last, even if the database's clock went back. A worker keeps the credentials
   // with the latest time, so it would otherwise take a revocation for the older change, and store the old token again.
   register: `with feeds as (insert into hub.feeds select unnest($2::text[]) order by 1 on conflict do nothing)
-    insert into hub.sites (site, feeds, token_hash, authority, prefixes, page, registered_at) values ($1, $2, $3, $4, $5, $6, now())
+    insert into hub.sites (site, feeds, token_hash, authority, prefixes, page, archive, registered_at)
+    values ($1, $2, $3, $4, $5, $6, $7, now())
     on conflict (site) do update set feeds = $2, token_hash = $3, authority = $4, prefixes = $5,
+      archive = coalesce($7, sites.archive),
       registered_at = greatest(now(), sites.registered_at + interval '1 ms')`,
   sites: `select ${SITE} from hub.sites order by site`,
   sitesOf: `select ${SITE} from hub.sites where site = $1 or cluster = $1 or renamed_from = $1 order by site`,
@@ -96,6 +99,14 @@ export const STATEMENTS = {
       update hub.values set site = $2, changed = ${CHANGE}, changed_at = now() where ${SOME_VALUES} returning key, key_bytes
     ) ${RECORD_MOVED}`,
   removeValues: `with moved as (delete from hub.values where ${SOME_VALUES} returning key, key_bytes) ${RECORD_MOVED}`,
+  moveArchive: `with moved as (
+      delete from hub.archive where site = $1
+        and (key, digest) in (select key, digest from hub.archive where site = $1 limit ${SWEEP_ROWS_MAX}) returning *
+    ), copied as (
+      insert into hub.archive (site, ${ARCHIVED}) select $2, ${ARCHIVED} from moved where $2::text is not null
+      on conflict (site, key, digest) do nothing
+    ) select from moved`,
+  erase: 'select removed as count, is_at_site as "isAtSite" from hub.erase_key($1, $2)',
   endRename: `with contacts as (delete from hub.replicas where site = $1)
     update hub.sites set renamed_from = null where site = $2`,
   removeSite: 'with contacts as (delete from hub.replicas where site = $1) delete from hub.sites where site = $1',

@@ -5,11 +5,12 @@ import {
   type Credentials,
   type Engine,
   type Entry,
+  type Erased,
   type FeedEntry,
   lagOf,
+  type NewRegistration,
   newPageId,
   type Page,
-  type Registration,
   type Rejections,
   type Report,
   type Row,
@@ -22,7 +23,7 @@ import { CommitQueue, type SitePage } from './commit-queue.js';
 import { arrayOf, BYTEA, keyArraysOf, keyColumnOf, pageArraysOf, TEXT } from './postgres-columns.js';
 import { PAGE_PARAMETERS, parameters, SERVER_TROUBLE } from './postgres-functions.js';
 import { PostgresPool } from './postgres-pool.js';
-import { SCHEMA } from './postgres-schema.js';
+import { schemaAfter } from './postgres-schema.js';
 import { SITE, STATEMENTS } from './postgres-statements.js';
 
 const UNDEFINED_TABLE = '42P01';
@@ -66,8 +67,9 @@ export class PostgresEngine implements Engine {
     }
     if (version < SERVER_VERSION_MIN)
       throw new BaristaError('ERR_ENGINE', 'a hub needs PostgreSQL 13 or later', { advice: 'Upgrade the server.' });
+    const revision = (await this.version())?.revision ?? 0;
     // Even a change without effect would lock the tables.
-    if (((await this.version())?.revision ?? 0) < SCHEMA_REVISION) await this.#pool.query(SCHEMA);
+    if (revision < SCHEMA_REVISION) await this.#pool.query(schemaAfter(revision));
   }
 
   async version(): ReturnType<Engine['version']> {
@@ -87,8 +89,9 @@ export class PostgresEngine implements Engine {
     await this.#query('probe');
   }
 
-  async register(site: string, { feeds, tokenHash, authority, prefixes }: Registration): Promise<void> {
-    await this.#query('register', site, feeds, tokenHash, authority, prefixes && JSON.stringify(prefixes), newPageId());
+  async register(site: string, { feeds, tokenHash, authority, prefixes, archive }: NewRegistration): Promise<void> {
+    const sent = prefixes && JSON.stringify(prefixes);
+    await this.#query('register', site, feeds, tokenHash, authority, sent, newPageId(), archive ?? null);
   }
 
   async site(site: string): Promise<Site | null> {
@@ -123,6 +126,8 @@ export class PostgresEngine implements Engine {
     if ((await this.#query('moveStates', from, to)).length > 0) return true;
     const moved = await (to === null ? this.#query('removeValues', from) : this.#query('moveValues', from, to));
     if (moved.length > 0) return true;
+    // The archive is last, because removing the values adds to it.
+    if ((await this.#query('moveArchive', from, to)).length > 0) return true;
     await (to === null ? this.#query('removeSite', from) : this.#query('endRename', from, to));
     return false;
   }
@@ -164,6 +169,10 @@ export class PostgresEngine implements Engine {
 
   async sweep(site: string, after: string): Promise<string | null> {
     return (await this.#query<{ last: string | null }>('sweep', site, after))[0]?.last ?? null;
+  }
+
+  async erase(site: string, key: string): Promise<Erased> {
+    return (await this.#query<Erased>('erase', site, keyColumnOf(key)))[0] as Erased;
   }
 
   async get(site: string, key: string): Promise<Row | null> {

@@ -6,7 +6,7 @@ import { BaristaError } from '../../base/errors.js';
 import { chainOfPeer, issuersOf, isValidAt } from '../../net/tls/chain.js';
 import { readPem } from '../../net/tls/pem.js';
 import { subjectOf } from '../../net/tls/subject.js';
-import type { Site } from '../engine.js';
+import type { Engine, Site } from '../engine.js';
 import { SITE_HEADER } from '../protocol.js';
 
 /** The cluster that a connection claims to be of, and its evidence. */
@@ -35,6 +35,15 @@ export function claimOf({ headers, socket }: IncomingMessage): Claim {
     tokenHash: token === undefined ? null : hashOfToken(token),
     chain: presented === undefined ? [] : chainOfPeer(presented),
   };
+}
+
+/**
+ * Reads the sites for which the claim may hold. The search for renamed sites involves every shard of an engine, so it is
+ * skipped if the token is that of the site with the cluster's name.
+ */
+export async function sitesFor(claim: Claim, engine: Engine): Promise<readonly Site[]> {
+  const named = claim.tokenHash === null ? null : await engine.site(claim.cluster);
+  return named !== null && hasToken(claim, named) ? [named] : engine.sitesOf(claim.cluster);
 }
 
 /** Returns the site for which the claim holds. Throws ERR_DENIED, without revealing whether there is a site. */

@@ -22,7 +22,7 @@ import {
 } from '../limits.js';
 import { requireSchema } from '../open-engine.js';
 import { FIRST_SUBPROTOCOL, failureOf, SUBPROTOCOL } from '../protocol.js';
-import { claimOf, provenSite } from './credentials.js';
+import { claimOf, provenSite, sitesFor } from './credentials.js';
 import { Registrations } from './registrations.js';
 import { countCall, type Shared, SiteConnection, type Tally } from './site-connection.js';
 import { UnknownSites } from './unknown-sites.js';
@@ -228,7 +228,7 @@ export class Worker {
         );
       }
       const claim = claimOf(request);
-      const sites = (await engine.sitesOf(claim.cluster)).map((stored) => registrations.current(stored));
+      const sites = (await sitesFor(claim, engine)).map((stored) => registrations.current(stored));
       if (sites.length === 0) this.#unknown.note(claim);
       const site = provenSite(claim, sites, Date.now());
       countCall(this.tally, 'connect', 'ok');

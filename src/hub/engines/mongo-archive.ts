@@ -1,0 +1,152 @@
+import { createHash } from 'node:crypto';
+import type * as Driver from 'mongodb';
+import { sameBytes } from '../../base/byte-codec.js';
+import { MARK_KEYS } from '../../base/device-id.js';
+import type { Row } from '../engine.js';
+import { bsonOf } from './bson.js';
+import { isStorableJson } from './json.js';
+import { type Collection, type InSession, pageOf, rowOf, type StoredRow, WITHOUT_JSON } from './mongo-documents.js';
+
+/** A site, with its setting `NewRegistration.archive`. */
+export interface ArchivingSite {
+  readonly site: string;
+  readonly archive?: readonly string[] | undefined;
+}
+
+interface Archived extends Pick<StoredRow, 'key' | 'value' | 'stamp' | 'expires'> {
+  readonly reason: 'deleted' | 'expired' | 'replaced' | 'rejected';
+  readonly archivedAt: Date;
+}
+
+/** The values that have left `rows`. The rules are those of the triggers in postgres-archive.ts. */
+export class MongoArchive {
+  readonly documents: Collection;
+  readonly #values: Collection;
+  readonly #others: Collection;
+  readonly #driver: typeof Driver;
+
+  constructor(driver: typeof Driver, db: Driver.Db) {
+    this.#driver = driver;
+    this.documents = db.collection('archive');
+    this.#values = db.collection('rows');
+    this.#others = db.collection('states');
+  }
+
+  /** Archives the values of those `keys` that match `filter`. They are read in pages, since each may be large. */
+  async beforeDelete(
+    { site, archive = [] }: ArchivingSite,
+    keys: readonly string[],
+    filter: Driver.Document,
+    inSession: InSession,
+  ): Promise<void> {
+    for (let left = keys.filter((key) => isChosen(archive, key)); left.length > 0; ) {
+      const found = this.#values.find<StoredRow>(
+        { ...filter, site, key: { $in: left } },
+        { ...inSession, ...WITHOUT_JSON },
+      );
+      const { page, isFull } = await pageOf(found);
+      await this.#add(
+        site,
+        page.map((old) => archivedOf(old, 'deleted')),
+        inSession,
+      );
+
+      const read = new Set(page.map(({ key }) => key));
+      left = isFull ? left.filter((key) => !read.has(key)) : [];
+    }
+  }
+
+  /** Archives the `stored` values that these rows replace. */
+  beforePut(
+    { site, archive }: ArchivingSite,
+    rows: readonly Row[],
+    stored: ReadonlyMap<string, StoredRow>,
+    inSession: InSession,
+  ): Promise<void> {
+    const replaced = rows.flatMap((row) => {
+      const old = stored.get(row.key);
+      if (old === undefined || !isChosen(archive ?? (hasExpired(old) ? [''] : []), row.key)) return [];
+
+      const { value, stamp, expires } = rowOf(old);
+      const isWrittenAgain = hasExpired(old) && stamp !== row.stamp && expires !== row.expires;
+      return isWrittenAgain || !sameBytes(value ?? undefined, row.value ?? undefined)
+        ? archivedOf(old, 'replaced')
+        : [];
+    });
+    return this.#add(site, replaced, inSession);
+  }
+
+  /** Archives the rejected values that match `filter`, except those that one of `rows` stores again. */
+  async beforeDroppingRejected(
+    { site, archive = [] }: ArchivingSite,
+    filter: Driver.Document,
+    rows: readonly Row[],
+    inSession: InSession,
+  ): Promise<void> {
+    if (archive.length === 0) return;
+
+    const next = new Map(rows.map(({ key, value }) => [key, value ?? undefined]));
+    for await (const old of this.#others.find<StoredRow>(
+      { ...filter, site, isRejected: true, kind: 'value' },
+      inSession,
+    )) {
+      if (isChosen(archive, old.key) && !sameBytes(rowOf(old).value ?? undefined, next.get(old.key)))
+        await this.#add(site, [archivedOf(old, 'rejected')], inSession);
+    }
+  }
+
+  /** Moves some documents to the site `to`, or deletes them if that is null. False if there were none. */
+  async move(from: string, to: string | null, inSession: InSession): Promise<boolean> {
+    const found = this.documents.find<Archived & { _id: string }>({ site: from }, { ...inSession, ...WITHOUT_JSON });
+    const { page } = await pageOf(found);
+    if (page.length === 0) return false;
+
+    await this.documents.deleteMany({ site: from, _id: { $in: page.map(({ _id }) => _id) } }, inSession);
+    if (to !== null) await this.#add(to, page, inSession);
+    return true;
+  }
+
+  async #add(site: string, versions: readonly Archived[], inSession: InSession): Promise<void> {
+    if (versions.length === 0) return;
+
+    // A duplicate `_id` would abort the transaction.
+    const added = new Map(versions.map((version) => [idOf(site, version), version]));
+    const filter = { site, _id: { $in: [...added.keys()] } };
+    for await (const { _id } of this.documents.find<{ _id: string }>(filter, { ...inSession, projection: { _id: 1 } }))
+      added.delete(_id);
+
+    const documents = Array.from(added, ([_id, version]) => {
+      const { value } = version;
+      const isJson = typeof value === 'string' && isStorableJson(value);
+      return { ...version, _id, site, ...(isJson && { json: bsonOf(value, this.#driver.Decimal128) }) };
+    });
+    if (documents.length > 0) await this.documents.insertMany(documents, inSession);
+  }
+}
+
+export function hasExpired({ expires }: StoredRow): boolean {
+  return expires !== undefined && expires.getTime() <= Date.now();
+}
+
+function isChosen(prefixes: readonly string[], key: string): boolean {
+  return prefixes.some((prefix) => key.startsWith(prefix)) && !key.startsWith(MARK_KEYS);
+}
+
+function archivedOf(old: StoredRow, reason: Archived['reason']): Archived {
+  const { key, value, stamp, expires } = old;
+  return {
+    key,
+    value,
+    stamp,
+    reason: reason !== 'rejected' && hasExpired(old) ? 'expired' : reason,
+    archivedAt: new Date(),
+    ...(expires && { expires }),
+  };
+}
+
+function idOf(site: string, { key, stamp, value }: Archived): string {
+  return createHash('sha256')
+    .update(JSON.stringify([site, key, stamp]))
+    .update(value ?? '')
+    .digest('base64url');
+}

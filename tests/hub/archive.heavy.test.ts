@@ -1,0 +1,35 @@
+import { describe, expect, test } from 'vitest';
+import { MISSING } from '../group/postgres/installed.js';
+import { pageOf } from '../support/as-printed.js';
+import { runArchiveStories } from './archive-stories.js';
+import { Chain } from './chain.js';
+import { serverForAll, sql } from './postgres-server.js';
+
+describe.skipIf(MISSING !== null)('the archive in PostgreSQL', { timeout: 300_000 }, () => {
+  const server = serverForAll();
+
+  test('the documented query has each sale once, after a correction, a delete and a late refund', async () => {
+    const chain = await Chain.start(await server().newDatabase());
+    await chain.add('shop', { archive: ['sale/'] });
+    const till = await chain.replica('shop', 'till');
+    await till.session.put('sale/2', '{"cents":5}');
+    for (const value of ['{"cents":1}', '{"cents":2}', null, '{"refunded":true}']) {
+      await (value === null ? till.session.delete('sale/1') : till.session.put('sale/1', value));
+      await chain.untilSent(till);
+    }
+    const [query] = /select distinct on.*?;/s.exec(pageOf('operate/hub-queries.md'));
+    expect((await sql(chain.url, query)).map(({ cents }) => cents)).toEqual([2, 5]);
+  });
+
+  runArchiveStories({
+    create: () => server().newDatabase(),
+    archived: (url, site) => sql(url, 'select * from hub.archive where site = $1', [site]),
+    insert: (url, ...row) =>
+      sql(url, "insert into hub.values (site, key, value, stamp, copy) values ('shop', $1, $2, '1@till#1', 0)", row),
+    dump: async (url) => {
+      const tables = await sql(url, "select tablename from pg_tables where schemaname = 'hub'");
+      const rows = await Promise.all(tables.map(({ tablename }) => sql(url, `table hub.${tablename}`)));
+      return rows.flat().flatMap(Object.values).join();
+    },
+  });
+});

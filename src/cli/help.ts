@@ -81,6 +81,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'retire',
     'verify',
     'compact',
+    'erase',
     'log',
     'repair',
     'repair-clock',

@@ -38,6 +38,7 @@ import { applicationException } from './failure-codec.js';
 import { type AnswerFleet, NO_FLEET } from './fleet.js';
 import { type InspectionService, NO_INSPECTIONS } from './inspection.js';
 import { NO_BACKUP_RECORD, type RecordBackup } from './record-backup.js';
+import { NO_REMAINS, type Remains } from './remains.js';
 import { METHODS, type Method, type ReplyForm } from './services.js';
 
 /** The header of a progress report on a partial frame. Its sequence id carries the number of bytes received. */
@@ -527,12 +528,14 @@ export function servedMethods(
   group: GroupService,
   metrics?: Metrics,
   recordBackup: RecordBackup = NO_BACKUP_RECORD,
+  remains: Remains = NO_REMAINS,
   inspections: InspectionService = NO_INSPECTIONS,
   fleet: AnswerFleet = NO_FLEET,
 ): readonly ServedMethod[] {
   return Object.values(METHODS).map((method) => {
     const { call } = method;
     if (call === 'fleet') return served(method as Method<unknown, unknown>, fleet as Answer, metrics);
+    if (call === 'remains') return served(method as Method<unknown, unknown>, remains as Answer, metrics);
     if (call === 'recordBackup') return served(method as Method<unknown, unknown>, recordBackup as Answer, metrics);
     if (call === 'inspect' || call === 'nextInspection') {
       return served(method as Method<unknown, unknown>, (inspections[call] as Answer).bind(inspections), metrics);

@@ -26,6 +26,7 @@ import { Turns } from '../net/turns.js';
 import type { AnswerFleet } from './fleet.js';
 import type { InspectionService } from './inspection.js';
 import type { RecordBackup } from './record-backup.js';
+import type { Remains } from './remains.js';
 import { ServerConnection, servedMethods } from './server-connection.js';
 
 export interface ListenOptions {
@@ -37,6 +38,7 @@ export interface ListenOptions {
   readonly group?: GroupService;
   /** Absent if the server keeps no record of backups. */
   readonly recordBackup?: RecordBackup;
+  readonly remains?: Remains;
   /** Absent if the server passes on no inspections. */
   readonly inspections?: InspectionService;
   /** Absent if the server keeps no records of the fleet. */
@@ -87,6 +89,7 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
       options.group ?? NO_GROUP,
       options.metrics,
       options.recordBackup,
+      options.remains,
       options.inspections,
       options.fleet,
     ),

@@ -217,6 +217,11 @@ export class AccessControl {
     return this.#permissions.own() !== null;
   }
 
+  /** The reply names any key, so the call needs the same permissions as the log. */
+  refusalOfRemains(principal: Principal): BaristaError | null {
+    return this.#logged(principal, 'remains', this.#refusalOf(principal, 'log', 'erase keys'));
+  }
+
   /** Returns why a caller may not inspect a peer, or null. It takes the same permission as comparing this replica. */
   refusalToInspect(principal: Principal): BaristaError | null {
     return this.#logged(principal, 'inspect', this.#refusalOf(principal, 'digest', 'inspect the peers of'));
@@ -237,7 +242,11 @@ export class AccessControl {
   }
 
   /** The refusal of a call that takes the permissions of `like`, and that no other replica may make. */
-  #refusalOf(principal: Principal, like: 'exportBatch' | 'digest' | 'status', action: string): BaristaError | null {
+  #refusalOf(
+    principal: Principal,
+    like: 'exportBatch' | 'digest' | 'status' | 'log',
+    action: string,
+  ): BaristaError | null {
     if (principal.kind === 'anybody') return null;
     if (principal.kind === 'nobody') return unknownCaller();
     if (principal.kind === 'user') return refusalOfUser(needsOf(like, undefined), principal, this.#permissions);

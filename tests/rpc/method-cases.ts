@@ -86,6 +86,7 @@ export const CALLS = [
     missingAttachments: { skip: 1 },
     checkAttachments: { after: 'k' },
     recordBackup: { ageMs: 5 },
+    remains: { keys: ['a'], prefix: null, after: null, removesContent: false },
     inspect: { peer: 'van', question: { call: 'status', request: Uint8Array.of(0) }, budgetMs: 5 },
     nextInspection: { from: 'van', budgetMs: 1, number: 1, result: Uint8Array.of(0) },
   }).map(([name, request]) => ({ name, method: METHODS[name], frame: callFrame(METHODS[name], request) })),

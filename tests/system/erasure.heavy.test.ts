@@ -1,9 +1,10 @@
+import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
-import { openDevice } from '../../src/device/node/library.js';
+import { openDevice, withAttachments } from '../../src/device/node/library.js';
 import { json, openReplica } from '../../src/server/library.js';
 import { CLI } from '../support/barista.js';
 
@@ -24,9 +25,13 @@ function holdersOf(folder: string, text: string): string[] {
     .sort();
 }
 
-test.each([[['a']], [['a', 'b']]])(
-  'an erased record is in no file of the replicas %j or their devices',
-  async (ids) => {
+test.each([
+  [['a'], 'steps'],
+  [['a', 'b'], 'steps'],
+  [['a', 'b'], 'erase'],
+])(
+  'an erased record is in no file of the replicas %j or their devices, by %s',
+  async (ids, way) => {
     const folder = mkdtempSync(join(tmpdir(), 'barista-erasure-'));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
     const closedAtEnd = async <T extends { close(): Promise<void> }>(opening: Promise<T>): Promise<T> => {
@@ -75,17 +80,21 @@ test.each([[['a']], [['a', 'b']]])(
     const everyone = [...ids, 'reader', 'writer'];
     expect(holdersOf(folder, SECRET)).toEqual(everyone);
 
-    await barista(addresses[0], 'delete', KEY, '--stable');
-    const session = replicas[0].session();
-    const conflicts = await session.conflicts({ prefix: KEY }).toArray();
-    expect(conflicts.length).toBeGreaterThanOrEqual(ids.length - 1);
-    await session.dismiss(conflicts);
-    for (const at of addresses) {
-      await expect.poll(() => barista(at, 'compact').then(() => barista(at, 'history', KEY)), PATIENT).toBe('');
-      expect(await barista(at, 'conflicts', KEY)).toBe('');
+    if (way === 'erase')
+      expect(await barista(addresses[0], 'erase', KEY, '--yes')).toBe(ids.map((id) => `erased ${id}`).join('\n'));
+    else {
+      await barista(addresses[0], 'delete', KEY, '--stable');
+      const session = replicas[0].session();
+      const conflicts = await session.conflicts({ prefix: KEY }).toArray();
+      expect(conflicts.length).toBeGreaterThanOrEqual(ids.length - 1);
+      await session.dismiss(conflicts);
+      for (const at of addresses) {
+        await expect.poll(() => barista(at, 'compact').then(() => barista(at, 'history', KEY)), PATIENT).toBe('');
+        expect(await barista(at, 'conflicts', KEY)).toBe('');
+      }
+      expect(holdersOf(folder, SECRET)).toEqual(everyone);
+      for (const at of addresses) await barista(at, 'compact', '--purge');
     }
-    expect(holdersOf(folder, SECRET)).toEqual(everyone);
-    for (const at of addresses) await barista(at, 'compact', '--purge');
     for (const device of [writer, reader]) {
       await device.dismiss(device.problems);
       await device.purge();
@@ -101,3 +110,130 @@ test.each([[['a']], [['a', 'b']]])(
   },
   240_000,
 );
+
+/** Opens replicas and devices in a folder. They end with the test. */
+function newShop() {
+  const folder = mkdtempSync(join(tmpdir(), 'barista-erasure-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const start = async (id: string, options = {}) => {
+    const replica = await openReplica({
+      id,
+      dataDir: join(folder, id),
+      listen: 0,
+      web: 0,
+      retryWindowMs: 2_000,
+      ...options,
+    });
+    onTestFinished(() => replica.close());
+    return replica;
+  };
+  const open = async (user: string, web: string) => {
+    const device = await openDevice({
+      name: 'crm',
+      user,
+      servers: [web],
+      follow: [''],
+      dataDir: join(folder, user),
+      attachments: withAttachments(),
+    });
+    onTestFinished(() => device.close());
+    await device.synced();
+    return device;
+  };
+  return { folder, start, open };
+}
+
+const addressOf = ({ address }): string => `127.0.0.1:${address.port}`;
+
+const erase = (replica, words: string[], input?: string) =>
+  execa('node', [CLI, 'erase', '--at', addressOf(replica), '--timeout', '1m', ...words], { reject: false, input });
+
+test('a prefix is erased with its photos, indexes and hidden values, despite an interruption', async () => {
+  const { folder, start, open } = newShop();
+  const replica = await start('a');
+  const session = replica.session();
+  for (let i = 0; i < 6; i++)
+    await Promise.all(Array.from({ length: 50 }, (_, k) => session.put(`c/17/${i}-${k}`, SECRET)));
+  await session.addToSet('c/17/phones', SECRET);
+  await session.removeFromSet('c/17/phones', SECRET);
+  await session.put('c/17/', SECRET, { ttlMs: 1 });
+  await session.put('c/17/card/1', JSON.stringify({ phone: SECRET }));
+  const writer = await open('writer', replica.web);
+  const photos = [
+    ['17/scan', `${SECRET} 1`],
+    ['17/scan', `${SECRET} 2`],
+    ['17/logo', 'shared'],
+    ['170', 'shared'],
+  ];
+  for (const [key, text] of photos) await (await writer.attachments('c/').put(key, Buffer.from(text))).uploaded();
+  const reader = await open('reader', replica.web);
+  await reader.attachments('c/').pin('17/scan');
+  await reader.attachments('c/').pin('170');
+  await reader.purge();
+  reader.collection('c/17/card/', json()).index('phone', ({ phone }) => phone.toUpperCase());
+  await reader.collection('c/17/card/', json()).query({ index: 'phone' });
+  await expect.poll(() => holdersOf(folder, SECRET.toUpperCase()), PATIENT).toEqual(['reader']);
+
+  const words = ['--prefix', 'c/17/'];
+  expect(await erase(replica, words, '')).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('c/17/0-0') });
+  expect(await session.collection('').get('c/17/0-0')).toBe(SECRET);
+  const interrupted = erase(replica, [...words, '--yes']);
+  await expect.poll(() => session.collection('').get('c/17/0-0'), PATIENT).toBeUndefined();
+  interrupted.kill('SIGKILL');
+  await interrupted;
+  const { exitCode, stderr } = await erase(replica, words, 'y\n');
+  expect(exitCode, stderr).toBe(0);
+  expect(holdersOf(folder, SECRET)).toEqual(['reader', 'writer']);
+
+  for (const device of [writer, reader]) await device.purge();
+  expect([SECRET, SECRET.toUpperCase()].flatMap((text) => holdersOf(folder, text))).toEqual([]);
+  expect(holdersOf(folder, 'shared')).toEqual(['a', 'reader', 'writer']);
+  for (const holder of [session, writer, reader])
+    expect(`${Buffer.from(await (await holder.attachments('c/').get('170')).bytes())}`).toBe('shared');
+}, 240_000);
+
+test('erase fails while a member is absent, and succeeds when it has returned', async () => {
+  const { folder, start } = newShop();
+  const a = await start('a');
+  const peers = [addressOf(a)];
+  const b = await start('b', { peers });
+  await b.session().put(KEY, SECRET);
+  await expect.poll(() => a.session().collection('').get(KEY), PATIENT).toBe(SECRET);
+  await b.close();
+
+  const failed = await erase(a, [KEY, '--yes', '--replication-timeout', '1s']);
+  expect([failed.exitCode, failed.stdout], failed.stderr).toEqual([1, 'remains a\nremains b']);
+  expect(failed.stderr).toContain(`barista erase --at ${addressOf(a)} -- ${KEY}`);
+
+  const { exitCode, stderr } = await erase(await start('b', { peers }), [KEY, '--yes']);
+  expect(exitCode, stderr).toBe(0);
+  expect(holdersOf(folder, SECRET)).toEqual([]);
+}, 240_000);
+
+test('a key that is written after the question is kept, and fails the erasure', async () => {
+  const replica = await newShop().start('a');
+  const values = replica.session().collection('c/');
+  await values.put('1', SECRET);
+  const erasing = erase(replica, ['--prefix', 'c/']);
+  await once(erasing.stderr, 'data');
+  await values.put('2', 'new');
+  erasing.stdin.end('yes\n');
+
+  expect(await erasing).toMatchObject({ exitCode: 1, stdout: 'remains a' });
+  expect([await values.get('1'), await values.get('2')]).toEqual([undefined, 'new']);
+}, 240_000);
+
+test('erase names a member that has only read, and is no longer linked', async () => {
+  const { folder, start } = newShop();
+  const a = await start('a');
+  await a.session().put(KEY, SECRET);
+  const b = await start('b', { peers: [addressOf(a)] });
+  await expect.poll(() => b.session().collection('').get(KEY), PATIENT).toBe(SECRET);
+  await (await a.session().put('other', 'x')).stable();
+  await b.close();
+  await execa('node', [CLI, 'unlink', 'b', '--at', addressOf(a), '--timeout', '1m']);
+
+  const { exitCode, stdout, stderr } = await erase(a, [KEY, '--yes', '--replication-timeout', '1s']);
+  expect([exitCode, stdout], stderr).toEqual([1, expect.stringContaining('remains b')]);
+  expect(holdersOf(folder, SECRET)).toContain('b');
+}, 240_000);

@@ -1,6 +1,7 @@
 import { type Command, Option } from 'commander';
 import { OPERATION_FORMS } from '../../../master/operation-syntax.js';
 import { addBundleCommands } from '../admin/bundle-commands.js';
+import { addEraseCommand } from '../admin/erase-command.js';
 import { addFleetCommand } from '../admin/fleet-command.js';
 import { addInviteCommand } from '../admin/invite-command.js';
 import { addPermissionCommands } from '../admin/permission-commands.js';
@@ -76,6 +77,7 @@ export function addClientCommands(program: Command, run: Run): void {
   addPermissionCommands(program, run);
   addFleetCommand(program, run);
   addInviteCommand(program, run);
+  addEraseCommand(program, run);
   addGroupCommands(program, run);
   addSqlCommand(program, run);
   addConsoleCommand(program, run);

@@ -1,4 +1,5 @@
 import { type Origin, replicaIdOf } from '../../base/ids.js';
+import { AWAITS_SNAPSHOT } from '../../base/snapshot-notice.js';
 import { isWithheld } from '../core/log/gaps.js';
 import { CATCHING_UP } from '../core/messages/admin.js';
 import type { Core } from './watch-handler.js';
@@ -28,7 +29,7 @@ function heldNotice({ status }: Core): string | null {
   const senders = names(held.map(({ from }) => from));
   const count = held.reduce((sum, it) => sum + it.count, 0);
   const state = isFirst ? `${CATCHING_UP}, and shows only its own writes` : 'a sync was interrupted';
-  return `${state}: it waits for the rest of a snapshot from replica ${senders}. The keys and writes received so far (${count}) are hidden, and a restart discards them. If that replica is lost for good, run \`barista retire\` for it to keep them`;
+  return `${state}: ${AWAITS_SNAPSHOT} from replica ${senders}. The keys and writes received so far (${count}) are hidden, and a restart discards them. If that replica is lost for good, run \`barista retire\` for it to keep them`;
 }
 
 /** The notice for a snapshot that is merged as it arrives, since it could not be held. */

@@ -18,6 +18,7 @@ import { InspectionRelay } from '../inspection/relay.js';
 import { InspectionResponder } from '../inspection/responder.js';
 import { reachedFrom } from '../reached-from.js';
 import type { Assembly } from './assembly.js';
+import { servedRemains } from './remains.js';
 import { statusOf } from './status.js';
 import type { Store } from './store.js';
 
@@ -62,6 +63,7 @@ export async function listen(assembly: Assembly, store: Store, { host, port }: A
     service: { ...(control?.guard(unguarded) ?? unguarded), arriving: () => driver.arriving() },
     group: group === undefined ? NO_GROUP : (control?.guardGroup(group) ?? group),
     recordBackup: backupRecorder(assembly, store),
+    remains: servedRemains(store),
     inspections: servedInspections(relay, control),
     fleet: opened.fleet === undefined ? NO_FLEET : servedFleet(opened.fleet, store),
     tls: store.certificates,

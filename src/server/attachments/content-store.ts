@@ -182,6 +182,22 @@ export class ContentStore {
     });
   }
 
+  /** Durably removes the claims and the uploads of those keys for which `isDue` still holds. */
+  async releaseKeys(keys: readonly string[], isDue: (key: string) => boolean): Promise<void> {
+    if (!this.isUsed || keys.length === 0) return;
+
+    // The files are listed, because a removal that has failed leaves a claim only there.
+    const byDigest = new Map(keys.map((key) => [digestOf(key), key]));
+    for (const file of await this.#files.list()) {
+      const isUpload = file.endsWith(PART);
+      const key = byDigest.get(file.split('.')[isUpload ? 0 : 1] ?? '');
+      if (key === undefined) continue;
+      if (isUpload) await this.#locked(file, async () => (isDue(key) ? this.#discard(file) : undefined));
+      else await this.release(file, () => isDue(key));
+    }
+    await this.#files.flush();
+  }
+
   /** Removes the uploads whose last piece arrived before `time`. */
   async removeUploads(time: number): Promise<void> {
     for (const part of (await this.#files.list()).filter((file) => file.endsWith(PART))) {

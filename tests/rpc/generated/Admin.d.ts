@@ -112,6 +112,8 @@ import ReadAttachmentRequest = ttypes.ReadAttachmentRequest
 import ReadAttachmentReply = ttypes.ReadAttachmentReply
 import MissingAttachmentsRequest = ttypes.MissingAttachmentsRequest
 import MissingAttachmentsReply = ttypes.MissingAttachmentsReply
+import RemainsRequest = ttypes.RemainsRequest
+import RemainsReply = ttypes.RemainsReply
 import CheckAttachmentsRequest = ttypes.CheckAttachmentsRequest
 import CheckAttachmentsReply = ttypes.CheckAttachmentsReply
 import EmptyMessage = ttypes.EmptyMessage
@@ -371,6 +373,16 @@ declare class Client {
     recordBackup(request: RecordBackupRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
 
     /**
+     * Finds the keys that still have values in the storage, including values that no read shows. For `barista erase`.
+     */
+    remains(request: RemainsRequest): Promise<RemainsReply>;
+
+    /**
+     * Finds the keys that still have values in the storage, including values that no read shows. For `barista erase`.
+     */
+    remains(request: RemainsRequest, callback?: (error: ttypes.Failure, response: RemainsReply)=>void): void;
+
+    /**
      * Passes a call on to a peer that is connected to this replica. Replicas up to 0.4.0 do not have this call.
      */
     inspect(request: InspectRequest): Promise<InspectReply>;
@@ -411,6 +423,7 @@ declare class Processor {
     process_shutdown(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_checkAttachments(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_recordBackup(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_remains(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_inspect(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_fleet(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
 }

@@ -1056,6 +1056,23 @@ declare class MissingAttachmentsReply {
       constructor(args?: { missing: AttachmentName[]; });
   }
 
+declare class RemainsRequest {
+    public keys: string[];
+    public prefix?: string;
+    public after?: string;
+    public removesContent: boolean;
+
+      constructor(args?: { keys: string[]; prefix?: string; after?: string; removesContent: boolean; });
+  }
+
+declare class RemainsReply {
+    public present: string[];
+    public deleted: string[];
+    public upTo?: string;
+
+      constructor(args?: { present: string[]; deleted: string[]; upTo?: string; });
+  }
+
 declare class CheckAttachmentsRequest {
     public after?: string;
 

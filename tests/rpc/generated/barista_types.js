@@ -8106,6 +8106,237 @@ const MissingAttachmentsReply = module.exports.MissingAttachmentsReply = class {
   }
 
 };
+const RemainsRequest = module.exports.RemainsRequest = class {
+  constructor(args) {
+    this.keys = null;
+    this.prefix = null;
+    this.after = null;
+    this.removesContent = null;
+    if (args) {
+      if (args.keys !== undefined && args.keys !== null) {
+        this.keys = Thrift.copyList(args.keys, [null]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field keys is unset!');
+      }
+      if (args.prefix !== undefined && args.prefix !== null) {
+        this.prefix = args.prefix;
+      }
+      if (args.after !== undefined && args.after !== null) {
+        this.after = args.after;
+      }
+      if (args.removesContent !== undefined && args.removesContent !== null) {
+        this.removesContent = args.removesContent;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field removesContent is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.LIST) {
+          this.keys = [];
+          const _rtmp3231 = input.readListBegin();
+          const _size230 = _rtmp3231.size || 0;
+          for (let _i232 = 0; _i232 < _size230; ++_i232) {
+            let elem233 = null;
+            elem233 = input.readString();
+            this.keys.push(elem233);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.prefix = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.STRING) {
+          this.after = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.BOOL) {
+          this.removesContent = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('RemainsRequest');
+    if (this.keys !== null && this.keys !== undefined) {
+      output.writeFieldBegin('keys', Thrift.Type.LIST, 1);
+      output.writeListBegin(Thrift.Type.STRING, this.keys.length);
+      for (let iter234 in this.keys) {
+        if (this.keys.hasOwnProperty(iter234)) {
+          iter234 = this.keys[iter234];
+          output.writeString(iter234);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.prefix !== null && this.prefix !== undefined) {
+      output.writeFieldBegin('prefix', Thrift.Type.STRING, 2);
+      output.writeString(this.prefix);
+      output.writeFieldEnd();
+    }
+    if (this.after !== null && this.after !== undefined) {
+      output.writeFieldBegin('after', Thrift.Type.STRING, 3);
+      output.writeString(this.after);
+      output.writeFieldEnd();
+    }
+    if (this.removesContent !== null && this.removesContent !== undefined) {
+      output.writeFieldBegin('removesContent', Thrift.Type.BOOL, 4);
+      output.writeBool(this.removesContent);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const RemainsReply = module.exports.RemainsReply = class {
+  constructor(args) {
+    this.present = null;
+    this.deleted = null;
+    this.upTo = null;
+    if (args) {
+      if (args.present !== undefined && args.present !== null) {
+        this.present = Thrift.copyList(args.present, [null]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field present is unset!');
+      }
+      if (args.deleted !== undefined && args.deleted !== null) {
+        this.deleted = Thrift.copyList(args.deleted, [null]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field deleted is unset!');
+      }
+      if (args.upTo !== undefined && args.upTo !== null) {
+        this.upTo = args.upTo;
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.LIST) {
+          this.present = [];
+          const _rtmp3236 = input.readListBegin();
+          const _size235 = _rtmp3236.size || 0;
+          for (let _i237 = 0; _i237 < _size235; ++_i237) {
+            let elem238 = null;
+            elem238 = input.readString();
+            this.present.push(elem238);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.LIST) {
+          this.deleted = [];
+          const _rtmp3240 = input.readListBegin();
+          const _size239 = _rtmp3240.size || 0;
+          for (let _i241 = 0; _i241 < _size239; ++_i241) {
+            let elem242 = null;
+            elem242 = input.readString();
+            this.deleted.push(elem242);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.STRING) {
+          this.upTo = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('RemainsReply');
+    if (this.present !== null && this.present !== undefined) {
+      output.writeFieldBegin('present', Thrift.Type.LIST, 1);
+      output.writeListBegin(Thrift.Type.STRING, this.present.length);
+      for (let iter243 in this.present) {
+        if (this.present.hasOwnProperty(iter243)) {
+          iter243 = this.present[iter243];
+          output.writeString(iter243);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.deleted !== null && this.deleted !== undefined) {
+      output.writeFieldBegin('deleted', Thrift.Type.LIST, 2);
+      output.writeListBegin(Thrift.Type.STRING, this.deleted.length);
+      for (let iter244 in this.deleted) {
+        if (this.deleted.hasOwnProperty(iter244)) {
+          iter244 = this.deleted[iter244];
+          output.writeString(iter244);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.upTo !== null && this.upTo !== undefined) {
+      output.writeFieldBegin('upTo', Thrift.Type.STRING, 3);
+      output.writeString(this.upTo);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const CheckAttachmentsRequest = module.exports.CheckAttachmentsRequest = class {
   constructor(args) {
     this.after = null;
@@ -8200,13 +8431,13 @@ const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.missing = [];
-          const _rtmp3231 = input.readListBegin();
-          const _size230 = _rtmp3231.size || 0;
-          for (let _i232 = 0; _i232 < _size230; ++_i232) {
-            let elem233 = null;
-            elem233 = new ttypes.AttachmentName();
-            elem233.read(input);
-            this.missing.push(elem233);
+          const _rtmp3246 = input.readListBegin();
+          const _size245 = _rtmp3246.size || 0;
+          for (let _i247 = 0; _i247 < _size245; ++_i247) {
+            let elem248 = null;
+            elem248 = new ttypes.AttachmentName();
+            elem248.read(input);
+            this.missing.push(elem248);
           }
           input.readListEnd();
         } else {
@@ -8239,10 +8470,10 @@ const CheckAttachmentsReply = module.exports.CheckAttachmentsReply = class {
     if (this.missing !== null && this.missing !== undefined) {
       output.writeFieldBegin('missing', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.missing.length);
-      for (let iter234 in this.missing) {
-        if (this.missing.hasOwnProperty(iter234)) {
-          iter234 = this.missing[iter234];
-          iter234.write(output);
+      for (let iter249 in this.missing) {
+        if (this.missing.hasOwnProperty(iter249)) {
+          iter249 = this.missing[iter249];
+          iter249.write(output);
         }
       }
       output.writeListEnd();
@@ -8456,13 +8687,13 @@ const Resume = module.exports.Resume = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.received = [];
-          const _rtmp3236 = input.readListBegin();
-          const _size235 = _rtmp3236.size || 0;
-          for (let _i237 = 0; _i237 < _size235; ++_i237) {
-            let elem238 = null;
-            elem238 = new ttypes.VectorEntry();
-            elem238.read(input);
-            this.received.push(elem238);
+          const _rtmp3251 = input.readListBegin();
+          const _size250 = _rtmp3251.size || 0;
+          for (let _i252 = 0; _i252 < _size250; ++_i252) {
+            let elem253 = null;
+            elem253 = new ttypes.VectorEntry();
+            elem253.read(input);
+            this.received.push(elem253);
           }
           input.readListEnd();
         } else {
@@ -8472,13 +8703,13 @@ const Resume = module.exports.Resume = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3240 = input.readListBegin();
-          const _size239 = _rtmp3240.size || 0;
-          for (let _i241 = 0; _i241 < _size239; ++_i241) {
-            let elem242 = null;
-            elem242 = new ttypes.VectorEntry();
-            elem242.read(input);
-            this.target.push(elem242);
+          const _rtmp3255 = input.readListBegin();
+          const _size254 = _rtmp3255.size || 0;
+          for (let _i256 = 0; _i256 < _size254; ++_i256) {
+            let elem257 = null;
+            elem257 = new ttypes.VectorEntry();
+            elem257.read(input);
+            this.target.push(elem257);
           }
           input.readListEnd();
         } else {
@@ -8499,10 +8730,10 @@ const Resume = module.exports.Resume = class {
     if (this.received !== null && this.received !== undefined) {
       output.writeFieldBegin('received', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.received.length);
-      for (let iter243 in this.received) {
-        if (this.received.hasOwnProperty(iter243)) {
-          iter243 = this.received[iter243];
-          iter243.write(output);
+      for (let iter258 in this.received) {
+        if (this.received.hasOwnProperty(iter258)) {
+          iter258 = this.received[iter258];
+          iter258.write(output);
         }
       }
       output.writeListEnd();
@@ -8511,10 +8742,10 @@ const Resume = module.exports.Resume = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter244 in this.target) {
-        if (this.target.hasOwnProperty(iter244)) {
-          iter244 = this.target[iter244];
-          iter244.write(output);
+      for (let iter259 in this.target) {
+        if (this.target.hasOwnProperty(iter259)) {
+          iter259 = this.target[iter259];
+          iter259.write(output);
         }
       }
       output.writeListEnd();
@@ -8791,13 +9022,13 @@ const MemberFacts = module.exports.MemberFacts = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3246 = input.readListBegin();
-          const _size245 = _rtmp3246.size || 0;
-          for (let _i247 = 0; _i247 < _size245; ++_i247) {
-            let elem248 = null;
-            elem248 = new ttypes.Notice();
-            elem248.read(input);
-            this.notices.push(elem248);
+          const _rtmp3261 = input.readListBegin();
+          const _size260 = _rtmp3261.size || 0;
+          for (let _i262 = 0; _i262 < _size260; ++_i262) {
+            let elem263 = null;
+            elem263 = new ttypes.Notice();
+            elem263.read(input);
+            this.notices.push(elem263);
           }
           input.readListEnd();
         } else {
@@ -8833,10 +9064,10 @@ const MemberFacts = module.exports.MemberFacts = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.notices.length);
-      for (let iter249 in this.notices) {
-        if (this.notices.hasOwnProperty(iter249)) {
-          iter249 = this.notices[iter249];
-          iter249.write(output);
+      for (let iter264 in this.notices) {
+        if (this.notices.hasOwnProperty(iter264)) {
+          iter264 = this.notices[iter264];
+          iter264.write(output);
         }
       }
       output.writeListEnd();
@@ -9103,13 +9334,13 @@ const FleetNews = module.exports.FleetNews = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.records = [];
-          const _rtmp3251 = input.readListBegin();
-          const _size250 = _rtmp3251.size || 0;
-          for (let _i252 = 0; _i252 < _size250; ++_i252) {
-            let elem253 = null;
-            elem253 = new ttypes.FleetRecord();
-            elem253.read(input);
-            this.records.push(elem253);
+          const _rtmp3266 = input.readListBegin();
+          const _size265 = _rtmp3266.size || 0;
+          for (let _i267 = 0; _i267 < _size265; ++_i267) {
+            let elem268 = null;
+            elem268 = new ttypes.FleetRecord();
+            elem268.read(input);
+            this.records.push(elem268);
           }
           input.readListEnd();
         } else {
@@ -9140,10 +9371,10 @@ const FleetNews = module.exports.FleetNews = class {
     if (this.records !== null && this.records !== undefined) {
       output.writeFieldBegin('records', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.records.length);
-      for (let iter254 in this.records) {
-        if (this.records.hasOwnProperty(iter254)) {
-          iter254 = this.records[iter254];
-          iter254.write(output);
+      for (let iter269 in this.records) {
+        if (this.records.hasOwnProperty(iter269)) {
+          iter269 = this.records[iter269];
+          iter269.write(output);
         }
       }
       output.writeListEnd();
@@ -9250,13 +9481,13 @@ const FleetMember = module.exports.FleetMember = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3256 = input.readListBegin();
-          const _size255 = _rtmp3256.size || 0;
-          for (let _i257 = 0; _i257 < _size255; ++_i257) {
-            let elem258 = null;
-            elem258 = new ttypes.Notice();
-            elem258.read(input);
-            this.notices.push(elem258);
+          const _rtmp3271 = input.readListBegin();
+          const _size270 = _rtmp3271.size || 0;
+          for (let _i272 = 0; _i272 < _size270; ++_i272) {
+            let elem273 = null;
+            elem273 = new ttypes.Notice();
+            elem273.read(input);
+            this.notices.push(elem273);
           }
           input.readListEnd();
         } else {
@@ -9307,10 +9538,10 @@ const FleetMember = module.exports.FleetMember = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.notices.length);
-      for (let iter259 in this.notices) {
-        if (this.notices.hasOwnProperty(iter259)) {
-          iter259 = this.notices[iter259];
-          iter259.write(output);
+      for (let iter274 in this.notices) {
+        if (this.notices.hasOwnProperty(iter274)) {
+          iter274 = this.notices[iter274];
+          iter274.write(output);
         }
       }
       output.writeListEnd();
@@ -9347,13 +9578,13 @@ const FleetReply = module.exports.FleetReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3261 = input.readListBegin();
-          const _size260 = _rtmp3261.size || 0;
-          for (let _i262 = 0; _i262 < _size260; ++_i262) {
-            let elem263 = null;
-            elem263 = new ttypes.FleetMember();
-            elem263.read(input);
-            this.members.push(elem263);
+          const _rtmp3276 = input.readListBegin();
+          const _size275 = _rtmp3276.size || 0;
+          for (let _i277 = 0; _i277 < _size275; ++_i277) {
+            let elem278 = null;
+            elem278 = new ttypes.FleetMember();
+            elem278.read(input);
+            this.members.push(elem278);
           }
           input.readListEnd();
         } else {
@@ -9377,10 +9608,10 @@ const FleetReply = module.exports.FleetReply = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter264 in this.members) {
-        if (this.members.hasOwnProperty(iter264)) {
-          iter264 = this.members[iter264];
-          iter264.write(output);
+      for (let iter279 in this.members) {
+        if (this.members.hasOwnProperty(iter279)) {
+          iter279 = this.members[iter279];
+          iter279.write(output);
         }
       }
       output.writeListEnd();
@@ -9534,13 +9765,13 @@ const PullRequest = module.exports.PullRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3266 = input.readListBegin();
-          const _size265 = _rtmp3266.size || 0;
-          for (let _i267 = 0; _i267 < _size265; ++_i267) {
-            let elem268 = null;
-            elem268 = new ttypes.VectorEntry();
-            elem268.read(input);
-            this.seen.push(elem268);
+          const _rtmp3281 = input.readListBegin();
+          const _size280 = _rtmp3281.size || 0;
+          for (let _i282 = 0; _i282 < _size280; ++_i282) {
+            let elem283 = null;
+            elem283 = new ttypes.VectorEntry();
+            elem283.read(input);
+            this.seen.push(elem283);
           }
           input.readListEnd();
         } else {
@@ -9692,10 +9923,10 @@ const PullRequest = module.exports.PullRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter269 in this.seen) {
-        if (this.seen.hasOwnProperty(iter269)) {
-          iter269 = this.seen[iter269];
-          iter269.write(output);
+      for (let iter284 in this.seen) {
+        if (this.seen.hasOwnProperty(iter284)) {
+          iter284 = this.seen[iter284];
+          iter284.write(output);
         }
       }
       output.writeListEnd();
@@ -10105,13 +10336,13 @@ const StorePage = module.exports.StorePage = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.vector = [];
-          const _rtmp3271 = input.readListBegin();
-          const _size270 = _rtmp3271.size || 0;
-          for (let _i272 = 0; _i272 < _size270; ++_i272) {
-            let elem273 = null;
-            elem273 = new ttypes.VectorEntry();
-            elem273.read(input);
-            this.vector.push(elem273);
+          const _rtmp3286 = input.readListBegin();
+          const _size285 = _rtmp3286.size || 0;
+          for (let _i287 = 0; _i287 < _size285; ++_i287) {
+            let elem288 = null;
+            elem288 = new ttypes.VectorEntry();
+            elem288.read(input);
+            this.vector.push(elem288);
           }
           input.readListEnd();
         } else {
@@ -10143,13 +10374,13 @@ const StorePage = module.exports.StorePage = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.forgotten = [];
-          const _rtmp3275 = input.readListBegin();
-          const _size274 = _rtmp3275.size || 0;
-          for (let _i276 = 0; _i276 < _size274; ++_i276) {
-            let elem277 = null;
-            elem277 = new ttypes.VectorEntry();
-            elem277.read(input);
-            this.forgotten.push(elem277);
+          const _rtmp3290 = input.readListBegin();
+          const _size289 = _rtmp3290.size || 0;
+          for (let _i291 = 0; _i291 < _size289; ++_i291) {
+            let elem292 = null;
+            elem292 = new ttypes.VectorEntry();
+            elem292.read(input);
+            this.forgotten.push(elem292);
           }
           input.readListEnd();
         } else {
@@ -10159,13 +10390,13 @@ const StorePage = module.exports.StorePage = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.lost = [];
-          const _rtmp3279 = input.readListBegin();
-          const _size278 = _rtmp3279.size || 0;
-          for (let _i280 = 0; _i280 < _size278; ++_i280) {
-            let elem281 = null;
-            elem281 = new ttypes.Conflict();
-            elem281.read(input);
-            this.lost.push(elem281);
+          const _rtmp3294 = input.readListBegin();
+          const _size293 = _rtmp3294.size || 0;
+          for (let _i295 = 0; _i295 < _size293; ++_i295) {
+            let elem296 = null;
+            elem296 = new ttypes.Conflict();
+            elem296.read(input);
+            this.lost.push(elem296);
           }
           input.readListEnd();
         } else {
@@ -10175,13 +10406,13 @@ const StorePage = module.exports.StorePage = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.merged = [];
-          const _rtmp3283 = input.readListBegin();
-          const _size282 = _rtmp3283.size || 0;
-          for (let _i284 = 0; _i284 < _size282; ++_i284) {
-            let elem285 = null;
-            elem285 = new ttypes.VectorEntry();
-            elem285.read(input);
-            this.merged.push(elem285);
+          const _rtmp3298 = input.readListBegin();
+          const _size297 = _rtmp3298.size || 0;
+          for (let _i299 = 0; _i299 < _size297; ++_i299) {
+            let elem300 = null;
+            elem300 = new ttypes.VectorEntry();
+            elem300.read(input);
+            this.merged.push(elem300);
           }
           input.readListEnd();
         } else {
@@ -10207,10 +10438,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.vector !== null && this.vector !== undefined) {
       output.writeFieldBegin('vector', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.vector.length);
-      for (let iter286 in this.vector) {
-        if (this.vector.hasOwnProperty(iter286)) {
-          iter286 = this.vector[iter286];
-          iter286.write(output);
+      for (let iter301 in this.vector) {
+        if (this.vector.hasOwnProperty(iter301)) {
+          iter301 = this.vector[iter301];
+          iter301.write(output);
         }
       }
       output.writeListEnd();
@@ -10234,10 +10465,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.forgotten !== null && this.forgotten !== undefined) {
       output.writeFieldBegin('forgotten', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.forgotten.length);
-      for (let iter287 in this.forgotten) {
-        if (this.forgotten.hasOwnProperty(iter287)) {
-          iter287 = this.forgotten[iter287];
-          iter287.write(output);
+      for (let iter302 in this.forgotten) {
+        if (this.forgotten.hasOwnProperty(iter302)) {
+          iter302 = this.forgotten[iter302];
+          iter302.write(output);
         }
       }
       output.writeListEnd();
@@ -10246,10 +10477,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.lost !== null && this.lost !== undefined) {
       output.writeFieldBegin('lost', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.lost.length);
-      for (let iter288 in this.lost) {
-        if (this.lost.hasOwnProperty(iter288)) {
-          iter288 = this.lost[iter288];
-          iter288.write(output);
+      for (let iter303 in this.lost) {
+        if (this.lost.hasOwnProperty(iter303)) {
+          iter303 = this.lost[iter303];
+          iter303.write(output);
         }
       }
       output.writeListEnd();
@@ -10258,10 +10489,10 @@ const StorePage = module.exports.StorePage = class {
     if (this.merged !== null && this.merged !== undefined) {
       output.writeFieldBegin('merged', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.merged.length);
-      for (let iter289 in this.merged) {
-        if (this.merged.hasOwnProperty(iter289)) {
-          iter289 = this.merged[iter289];
-          iter289.write(output);
+      for (let iter304 in this.merged) {
+        if (this.merged.hasOwnProperty(iter304)) {
+          iter304 = this.merged[iter304];
+          iter304.write(output);
         }
       }
       output.writeListEnd();
@@ -10588,13 +10819,13 @@ const Restamping = module.exports.Restamping = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.runs = [];
-          const _rtmp3291 = input.readListBegin();
-          const _size290 = _rtmp3291.size || 0;
-          for (let _i292 = 0; _i292 < _size290; ++_i292) {
-            let elem293 = null;
-            elem293 = new ttypes.RestampedRun();
-            elem293.read(input);
-            this.runs.push(elem293);
+          const _rtmp3306 = input.readListBegin();
+          const _size305 = _rtmp3306.size || 0;
+          for (let _i307 = 0; _i307 < _size305; ++_i307) {
+            let elem308 = null;
+            elem308 = new ttypes.RestampedRun();
+            elem308.read(input);
+            this.runs.push(elem308);
           }
           input.readListEnd();
         } else {
@@ -10604,13 +10835,13 @@ const Restamping = module.exports.Restamping = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.shifts = [];
-          const _rtmp3295 = input.readListBegin();
-          const _size294 = _rtmp3295.size || 0;
-          for (let _i296 = 0; _i296 < _size294; ++_i296) {
-            let elem297 = null;
-            elem297 = new ttypes.RangeShift();
-            elem297.read(input);
-            this.shifts.push(elem297);
+          const _rtmp3310 = input.readListBegin();
+          const _size309 = _rtmp3310.size || 0;
+          for (let _i311 = 0; _i311 < _size309; ++_i311) {
+            let elem312 = null;
+            elem312 = new ttypes.RangeShift();
+            elem312.read(input);
+            this.shifts.push(elem312);
           }
           input.readListEnd();
         } else {
@@ -10641,10 +10872,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.runs !== null && this.runs !== undefined) {
       output.writeFieldBegin('runs', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.runs.length);
-      for (let iter298 in this.runs) {
-        if (this.runs.hasOwnProperty(iter298)) {
-          iter298 = this.runs[iter298];
-          iter298.write(output);
+      for (let iter313 in this.runs) {
+        if (this.runs.hasOwnProperty(iter313)) {
+          iter313 = this.runs[iter313];
+          iter313.write(output);
         }
       }
       output.writeListEnd();
@@ -10653,10 +10884,10 @@ const Restamping = module.exports.Restamping = class {
     if (this.shifts !== null && this.shifts !== undefined) {
       output.writeFieldBegin('shifts', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.shifts.length);
-      for (let iter299 in this.shifts) {
-        if (this.shifts.hasOwnProperty(iter299)) {
-          iter299 = this.shifts[iter299];
-          iter299.write(output);
+      for (let iter314 in this.shifts) {
+        if (this.shifts.hasOwnProperty(iter314)) {
+          iter314 = this.shifts[iter314];
+          iter314.write(output);
         }
       }
       output.writeListEnd();
@@ -11529,13 +11760,13 @@ const Report = module.exports.Report = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.attestations = [];
-          const _rtmp3301 = input.readListBegin();
-          const _size300 = _rtmp3301.size || 0;
-          for (let _i302 = 0; _i302 < _size300; ++_i302) {
-            let elem303 = null;
-            elem303 = new ttypes.Attestation();
-            elem303.read(input);
-            this.attestations.push(elem303);
+          const _rtmp3316 = input.readListBegin();
+          const _size315 = _rtmp3316.size || 0;
+          for (let _i317 = 0; _i317 < _size315; ++_i317) {
+            let elem318 = null;
+            elem318 = new ttypes.Attestation();
+            elem318.read(input);
+            this.attestations.push(elem318);
           }
           input.readListEnd();
         } else {
@@ -11545,13 +11776,13 @@ const Report = module.exports.Report = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3305 = input.readListBegin();
-          const _size304 = _rtmp3305.size || 0;
-          for (let _i306 = 0; _i306 < _size304; ++_i306) {
-            let elem307 = null;
-            elem307 = new ttypes.Origin();
-            elem307.read(input);
-            this.retired.push(elem307);
+          const _rtmp3320 = input.readListBegin();
+          const _size319 = _rtmp3320.size || 0;
+          for (let _i321 = 0; _i321 < _size319; ++_i321) {
+            let elem322 = null;
+            elem322 = new ttypes.Origin();
+            elem322.read(input);
+            this.retired.push(elem322);
           }
           input.readListEnd();
         } else {
@@ -11572,10 +11803,10 @@ const Report = module.exports.Report = class {
     if (this.attestations !== null && this.attestations !== undefined) {
       output.writeFieldBegin('attestations', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.attestations.length);
-      for (let iter308 in this.attestations) {
-        if (this.attestations.hasOwnProperty(iter308)) {
-          iter308 = this.attestations[iter308];
-          iter308.write(output);
+      for (let iter323 in this.attestations) {
+        if (this.attestations.hasOwnProperty(iter323)) {
+          iter323 = this.attestations[iter323];
+          iter323.write(output);
         }
       }
       output.writeListEnd();
@@ -11584,10 +11815,10 @@ const Report = module.exports.Report = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter309 in this.retired) {
-        if (this.retired.hasOwnProperty(iter309)) {
-          iter309 = this.retired[iter309];
-          iter309.write(output);
+      for (let iter324 in this.retired) {
+        if (this.retired.hasOwnProperty(iter324)) {
+          iter324 = this.retired[iter324];
+          iter324.write(output);
         }
       }
       output.writeListEnd();
@@ -11641,13 +11872,13 @@ const Survey = module.exports.Survey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3311 = input.readListBegin();
-          const _size310 = _rtmp3311.size || 0;
-          for (let _i312 = 0; _i312 < _size310; ++_i312) {
-            let elem313 = null;
-            elem313 = new ttypes.VectorEntry();
-            elem313.read(input);
-            this.writes.push(elem313);
+          const _rtmp3326 = input.readListBegin();
+          const _size325 = _rtmp3326.size || 0;
+          for (let _i327 = 0; _i327 < _size325; ++_i327) {
+            let elem328 = null;
+            elem328 = new ttypes.VectorEntry();
+            elem328.read(input);
+            this.writes.push(elem328);
           }
           input.readListEnd();
         } else {
@@ -11657,13 +11888,13 @@ const Survey = module.exports.Survey = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.whole = [];
-          const _rtmp3315 = input.readListBegin();
-          const _size314 = _rtmp3315.size || 0;
-          for (let _i316 = 0; _i316 < _size314; ++_i316) {
-            let elem317 = null;
-            elem317 = new ttypes.VectorEntry();
-            elem317.read(input);
-            this.whole.push(elem317);
+          const _rtmp3330 = input.readListBegin();
+          const _size329 = _rtmp3330.size || 0;
+          for (let _i331 = 0; _i331 < _size329; ++_i331) {
+            let elem332 = null;
+            elem332 = new ttypes.VectorEntry();
+            elem332.read(input);
+            this.whole.push(elem332);
           }
           input.readListEnd();
         } else {
@@ -11689,10 +11920,10 @@ const Survey = module.exports.Survey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter318 in this.writes) {
-        if (this.writes.hasOwnProperty(iter318)) {
-          iter318 = this.writes[iter318];
-          iter318.write(output);
+      for (let iter333 in this.writes) {
+        if (this.writes.hasOwnProperty(iter333)) {
+          iter333 = this.writes[iter333];
+          iter333.write(output);
         }
       }
       output.writeListEnd();
@@ -11701,10 +11932,10 @@ const Survey = module.exports.Survey = class {
     if (this.whole !== null && this.whole !== undefined) {
       output.writeFieldBegin('whole', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.whole.length);
-      for (let iter319 in this.whole) {
-        if (this.whole.hasOwnProperty(iter319)) {
-          iter319 = this.whole[iter319];
-          iter319.write(output);
+      for (let iter334 in this.whole) {
+        if (this.whole.hasOwnProperty(iter334)) {
+          iter334 = this.whole[iter334];
+          iter334.write(output);
         }
       }
       output.writeListEnd();
@@ -11772,13 +12003,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.holds = [];
-          const _rtmp3321 = input.readListBegin();
-          const _size320 = _rtmp3321.size || 0;
-          for (let _i322 = 0; _i322 < _size320; ++_i322) {
-            let elem323 = null;
-            elem323 = new ttypes.VectorEntry();
-            elem323.read(input);
-            this.holds.push(elem323);
+          const _rtmp3336 = input.readListBegin();
+          const _size335 = _rtmp3336.size || 0;
+          for (let _i337 = 0; _i337 < _size335; ++_i337) {
+            let elem338 = null;
+            elem338 = new ttypes.VectorEntry();
+            elem338.read(input);
+            this.holds.push(elem338);
           }
           input.readListEnd();
         } else {
@@ -11788,13 +12019,13 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.beyond = [];
-          const _rtmp3325 = input.readListBegin();
-          const _size324 = _rtmp3325.size || 0;
-          for (let _i326 = 0; _i326 < _size324; ++_i326) {
-            let elem327 = null;
-            elem327 = new ttypes.VectorEntry();
-            elem327.read(input);
-            this.beyond.push(elem327);
+          const _rtmp3340 = input.readListBegin();
+          const _size339 = _rtmp3340.size || 0;
+          for (let _i341 = 0; _i341 < _size339; ++_i341) {
+            let elem342 = null;
+            elem342 = new ttypes.VectorEntry();
+            elem342.read(input);
+            this.beyond.push(elem342);
           }
           input.readListEnd();
         } else {
@@ -11825,10 +12056,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.holds !== null && this.holds !== undefined) {
       output.writeFieldBegin('holds', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.holds.length);
-      for (let iter328 in this.holds) {
-        if (this.holds.hasOwnProperty(iter328)) {
-          iter328 = this.holds[iter328];
-          iter328.write(output);
+      for (let iter343 in this.holds) {
+        if (this.holds.hasOwnProperty(iter343)) {
+          iter343 = this.holds[iter343];
+          iter343.write(output);
         }
       }
       output.writeListEnd();
@@ -11837,10 +12068,10 @@ const SurveyAnswer = module.exports.SurveyAnswer = class {
     if (this.beyond !== null && this.beyond !== undefined) {
       output.writeFieldBegin('beyond', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.beyond.length);
-      for (let iter329 in this.beyond) {
-        if (this.beyond.hasOwnProperty(iter329)) {
-          iter329 = this.beyond[iter329];
-          iter329.write(output);
+      for (let iter344 in this.beyond) {
+        if (this.beyond.hasOwnProperty(iter344)) {
+          iter344 = this.beyond[iter344];
+          iter344.write(output);
         }
       }
       output.writeListEnd();
@@ -12030,13 +12261,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3331 = input.readListBegin();
-          const _size330 = _rtmp3331.size || 0;
-          for (let _i332 = 0; _i332 < _size330; ++_i332) {
-            let elem333 = null;
-            elem333 = new ttypes.VectorEntry();
-            elem333.read(input);
-            this.seen.push(elem333);
+          const _rtmp3346 = input.readListBegin();
+          const _size345 = _rtmp3346.size || 0;
+          for (let _i347 = 0; _i347 < _size345; ++_i347) {
+            let elem348 = null;
+            elem348 = new ttypes.VectorEntry();
+            elem348.read(input);
+            this.seen.push(elem348);
           }
           input.readListEnd();
         } else {
@@ -12084,13 +12315,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3335 = input.readListBegin();
-          const _size334 = _rtmp3335.size || 0;
-          for (let _i336 = 0; _i336 < _size334; ++_i336) {
-            let elem337 = null;
-            elem337 = new ttypes.VectorEntry();
-            elem337.read(input);
-            this.replaced.push(elem337);
+          const _rtmp3350 = input.readListBegin();
+          const _size349 = _rtmp3350.size || 0;
+          for (let _i351 = 0; _i351 < _size349; ++_i351) {
+            let elem352 = null;
+            elem352 = new ttypes.VectorEntry();
+            elem352.read(input);
+            this.replaced.push(elem352);
           }
           input.readListEnd();
         } else {
@@ -12129,13 +12360,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3339 = input.readListBegin();
-          const _size338 = _rtmp3339.size || 0;
-          for (let _i340 = 0; _i340 < _size338; ++_i340) {
-            let elem341 = null;
-            elem341 = new ttypes.Correction();
-            elem341.read(input);
-            this.corrections.push(elem341);
+          const _rtmp3354 = input.readListBegin();
+          const _size353 = _rtmp3354.size || 0;
+          for (let _i355 = 0; _i355 < _size353; ++_i355) {
+            let elem356 = null;
+            elem356 = new ttypes.Correction();
+            elem356.read(input);
+            this.corrections.push(elem356);
           }
           input.readListEnd();
         } else {
@@ -12153,13 +12384,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3343 = input.readListBegin();
-          const _size342 = _rtmp3343.size || 0;
-          for (let _i344 = 0; _i344 < _size342; ++_i344) {
-            let elem345 = null;
-            elem345 = new ttypes.OriginStarts();
-            elem345.read(input);
-            this.starts.push(elem345);
+          const _rtmp3358 = input.readListBegin();
+          const _size357 = _rtmp3358.size || 0;
+          for (let _i359 = 0; _i359 < _size357; ++_i359) {
+            let elem360 = null;
+            elem360 = new ttypes.OriginStarts();
+            elem360.read(input);
+            this.starts.push(elem360);
           }
           input.readListEnd();
         } else {
@@ -12169,13 +12400,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 19:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3347 = input.readListBegin();
-          const _size346 = _rtmp3347.size || 0;
-          for (let _i348 = 0; _i348 < _size346; ++_i348) {
-            let elem349 = null;
-            elem349 = new ttypes.Fork();
-            elem349.read(input);
-            this.forks.push(elem349);
+          const _rtmp3362 = input.readListBegin();
+          const _size361 = _rtmp3362.size || 0;
+          for (let _i363 = 0; _i363 < _size361; ++_i363) {
+            let elem364 = null;
+            elem364 = new ttypes.Fork();
+            elem364.read(input);
+            this.forks.push(elem364);
           }
           input.readListEnd();
         } else {
@@ -12185,13 +12416,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 20:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3351 = input.readListBegin();
-          const _size350 = _rtmp3351.size || 0;
-          for (let _i352 = 0; _i352 < _size350; ++_i352) {
-            let elem353 = null;
-            elem353 = new ttypes.Gap();
-            elem353.read(input);
-            this.gaps.push(elem353);
+          const _rtmp3366 = input.readListBegin();
+          const _size365 = _rtmp3366.size || 0;
+          for (let _i367 = 0; _i367 < _size365; ++_i367) {
+            let elem368 = null;
+            elem368 = new ttypes.Gap();
+            elem368.read(input);
+            this.gaps.push(elem368);
           }
           input.readListEnd();
         } else {
@@ -12224,13 +12455,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 24:
         if (ftype == Thrift.Type.LIST) {
           this.recovered = [];
-          const _rtmp3355 = input.readListBegin();
-          const _size354 = _rtmp3355.size || 0;
-          for (let _i356 = 0; _i356 < _size354; ++_i356) {
-            let elem357 = null;
-            elem357 = new ttypes.RecoveredRuns();
-            elem357.read(input);
-            this.recovered.push(elem357);
+          const _rtmp3370 = input.readListBegin();
+          const _size369 = _rtmp3370.size || 0;
+          for (let _i371 = 0; _i371 < _size369; ++_i371) {
+            let elem372 = null;
+            elem372 = new ttypes.RecoveredRuns();
+            elem372.read(input);
+            this.recovered.push(elem372);
           }
           input.readListEnd();
         } else {
@@ -12262,13 +12493,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 28:
         if (ftype == Thrift.Type.LIST) {
           this.target = [];
-          const _rtmp3359 = input.readListBegin();
-          const _size358 = _rtmp3359.size || 0;
-          for (let _i360 = 0; _i360 < _size358; ++_i360) {
-            let elem361 = null;
-            elem361 = new ttypes.VectorEntry();
-            elem361.read(input);
-            this.target.push(elem361);
+          const _rtmp3374 = input.readListBegin();
+          const _size373 = _rtmp3374.size || 0;
+          for (let _i375 = 0; _i375 < _size373; ++_i375) {
+            let elem376 = null;
+            elem376 = new ttypes.VectorEntry();
+            elem376.read(input);
+            this.target.push(elem376);
           }
           input.readListEnd();
         } else {
@@ -12285,13 +12516,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 30:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3363 = input.readListBegin();
-          const _size362 = _rtmp3363.size || 0;
-          for (let _i364 = 0; _i364 < _size362; ++_i364) {
-            let elem365 = null;
-            elem365 = new ttypes.Survey();
-            elem365.read(input);
-            this.surveys.push(elem365);
+          const _rtmp3378 = input.readListBegin();
+          const _size377 = _rtmp3378.size || 0;
+          for (let _i379 = 0; _i379 < _size377; ++_i379) {
+            let elem380 = null;
+            elem380 = new ttypes.Survey();
+            elem380.read(input);
+            this.surveys.push(elem380);
           }
           input.readListEnd();
         } else {
@@ -12301,13 +12532,13 @@ const PullBatch = module.exports.PullBatch = class {
         case 31:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3367 = input.readListBegin();
-          const _size366 = _rtmp3367.size || 0;
-          for (let _i368 = 0; _i368 < _size366; ++_i368) {
-            let elem369 = null;
-            elem369 = new ttypes.SurveyAnswer();
-            elem369.read(input);
-            this.surveyAnswers.push(elem369);
+          const _rtmp3382 = input.readListBegin();
+          const _size381 = _rtmp3382.size || 0;
+          for (let _i383 = 0; _i383 < _size381; ++_i383) {
+            let elem384 = null;
+            elem384 = new ttypes.SurveyAnswer();
+            elem384.read(input);
+            this.surveyAnswers.push(elem384);
           }
           input.readListEnd();
         } else {
@@ -12351,10 +12582,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter370 in this.seen) {
-        if (this.seen.hasOwnProperty(iter370)) {
-          iter370 = this.seen[iter370];
-          iter370.write(output);
+      for (let iter385 in this.seen) {
+        if (this.seen.hasOwnProperty(iter385)) {
+          iter385 = this.seen[iter385];
+          iter385.write(output);
         }
       }
       output.writeListEnd();
@@ -12388,10 +12619,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter371 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter371)) {
-          iter371 = this.replaced[iter371];
-          iter371.write(output);
+      for (let iter386 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter386)) {
+          iter386 = this.replaced[iter386];
+          iter386.write(output);
         }
       }
       output.writeListEnd();
@@ -12420,10 +12651,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter372 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter372)) {
-          iter372 = this.corrections[iter372];
-          iter372.write(output);
+      for (let iter387 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter387)) {
+          iter387 = this.corrections[iter387];
+          iter387.write(output);
         }
       }
       output.writeListEnd();
@@ -12437,10 +12668,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter373 in this.starts) {
-        if (this.starts.hasOwnProperty(iter373)) {
-          iter373 = this.starts[iter373];
-          iter373.write(output);
+      for (let iter388 in this.starts) {
+        if (this.starts.hasOwnProperty(iter388)) {
+          iter388 = this.starts[iter388];
+          iter388.write(output);
         }
       }
       output.writeListEnd();
@@ -12449,10 +12680,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 19);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter374 in this.forks) {
-        if (this.forks.hasOwnProperty(iter374)) {
-          iter374 = this.forks[iter374];
-          iter374.write(output);
+      for (let iter389 in this.forks) {
+        if (this.forks.hasOwnProperty(iter389)) {
+          iter389 = this.forks[iter389];
+          iter389.write(output);
         }
       }
       output.writeListEnd();
@@ -12461,10 +12692,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 20);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter375 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter375)) {
-          iter375 = this.gaps[iter375];
-          iter375.write(output);
+      for (let iter390 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter390)) {
+          iter390 = this.gaps[iter390];
+          iter390.write(output);
         }
       }
       output.writeListEnd();
@@ -12488,10 +12719,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.recovered !== null && this.recovered !== undefined) {
       output.writeFieldBegin('recovered', Thrift.Type.LIST, 24);
       output.writeListBegin(Thrift.Type.STRUCT, this.recovered.length);
-      for (let iter376 in this.recovered) {
-        if (this.recovered.hasOwnProperty(iter376)) {
-          iter376 = this.recovered[iter376];
-          iter376.write(output);
+      for (let iter391 in this.recovered) {
+        if (this.recovered.hasOwnProperty(iter391)) {
+          iter391 = this.recovered[iter391];
+          iter391.write(output);
         }
       }
       output.writeListEnd();
@@ -12515,10 +12746,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.target !== null && this.target !== undefined) {
       output.writeFieldBegin('target', Thrift.Type.LIST, 28);
       output.writeListBegin(Thrift.Type.STRUCT, this.target.length);
-      for (let iter377 in this.target) {
-        if (this.target.hasOwnProperty(iter377)) {
-          iter377 = this.target[iter377];
-          iter377.write(output);
+      for (let iter392 in this.target) {
+        if (this.target.hasOwnProperty(iter392)) {
+          iter392 = this.target[iter392];
+          iter392.write(output);
         }
       }
       output.writeListEnd();
@@ -12532,10 +12763,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 30);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter378 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter378)) {
-          iter378 = this.surveys[iter378];
-          iter378.write(output);
+      for (let iter393 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter393)) {
+          iter393 = this.surveys[iter393];
+          iter393.write(output);
         }
       }
       output.writeListEnd();
@@ -12544,10 +12775,10 @@ const PullBatch = module.exports.PullBatch = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 31);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter379 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter379)) {
-          iter379 = this.surveyAnswers[iter379];
-          iter379.write(output);
+      for (let iter394 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter394)) {
+          iter394 = this.surveyAnswers[iter394];
+          iter394.write(output);
         }
       }
       output.writeListEnd();
@@ -13024,13 +13255,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.fresh = [];
-          const _rtmp3381 = input.readListBegin();
-          const _size380 = _rtmp3381.size || 0;
-          for (let _i382 = 0; _i382 < _size380; ++_i382) {
-            let elem383 = null;
-            elem383 = new ttypes.VectorEntry();
-            elem383.read(input);
-            this.fresh.push(elem383);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = new ttypes.VectorEntry();
+            elem398.read(input);
+            this.fresh.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -13040,12 +13271,12 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.told = [];
-          const _rtmp3385 = input.readListBegin();
-          const _size384 = _rtmp3385.size || 0;
-          for (let _i386 = 0; _i386 < _size384; ++_i386) {
-            let elem387 = null;
-            elem387 = input.readString();
-            this.told.push(elem387);
+          const _rtmp3400 = input.readListBegin();
+          const _size399 = _rtmp3400.size || 0;
+          for (let _i401 = 0; _i401 < _size399; ++_i401) {
+            let elem402 = null;
+            elem402 = input.readString();
+            this.told.push(elem402);
           }
           input.readListEnd();
         } else {
@@ -13055,13 +13286,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.surveys = [];
-          const _rtmp3389 = input.readListBegin();
-          const _size388 = _rtmp3389.size || 0;
-          for (let _i390 = 0; _i390 < _size388; ++_i390) {
-            let elem391 = null;
-            elem391 = new ttypes.Survey();
-            elem391.read(input);
-            this.surveys.push(elem391);
+          const _rtmp3404 = input.readListBegin();
+          const _size403 = _rtmp3404.size || 0;
+          for (let _i405 = 0; _i405 < _size403; ++_i405) {
+            let elem406 = null;
+            elem406 = new ttypes.Survey();
+            elem406.read(input);
+            this.surveys.push(elem406);
           }
           input.readListEnd();
         } else {
@@ -13071,13 +13302,13 @@ const NewsRequest = module.exports.NewsRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.surveyAnswers = [];
-          const _rtmp3393 = input.readListBegin();
-          const _size392 = _rtmp3393.size || 0;
-          for (let _i394 = 0; _i394 < _size392; ++_i394) {
-            let elem395 = null;
-            elem395 = new ttypes.SurveyAnswer();
-            elem395.read(input);
-            this.surveyAnswers.push(elem395);
+          const _rtmp3408 = input.readListBegin();
+          const _size407 = _rtmp3408.size || 0;
+          for (let _i409 = 0; _i409 < _size407; ++_i409) {
+            let elem410 = null;
+            elem410 = new ttypes.SurveyAnswer();
+            elem410.read(input);
+            this.surveyAnswers.push(elem410);
           }
           input.readListEnd();
         } else {
@@ -13120,10 +13351,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.fresh !== null && this.fresh !== undefined) {
       output.writeFieldBegin('fresh', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.fresh.length);
-      for (let iter396 in this.fresh) {
-        if (this.fresh.hasOwnProperty(iter396)) {
-          iter396 = this.fresh[iter396];
-          iter396.write(output);
+      for (let iter411 in this.fresh) {
+        if (this.fresh.hasOwnProperty(iter411)) {
+          iter411 = this.fresh[iter411];
+          iter411.write(output);
         }
       }
       output.writeListEnd();
@@ -13132,10 +13363,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.told !== null && this.told !== undefined) {
       output.writeFieldBegin('told', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.told.length);
-      for (let iter397 in this.told) {
-        if (this.told.hasOwnProperty(iter397)) {
-          iter397 = this.told[iter397];
-          output.writeString(iter397);
+      for (let iter412 in this.told) {
+        if (this.told.hasOwnProperty(iter412)) {
+          iter412 = this.told[iter412];
+          output.writeString(iter412);
         }
       }
       output.writeListEnd();
@@ -13144,10 +13375,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveys !== null && this.surveys !== undefined) {
       output.writeFieldBegin('surveys', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveys.length);
-      for (let iter398 in this.surveys) {
-        if (this.surveys.hasOwnProperty(iter398)) {
-          iter398 = this.surveys[iter398];
-          iter398.write(output);
+      for (let iter413 in this.surveys) {
+        if (this.surveys.hasOwnProperty(iter413)) {
+          iter413 = this.surveys[iter413];
+          iter413.write(output);
         }
       }
       output.writeListEnd();
@@ -13156,10 +13387,10 @@ const NewsRequest = module.exports.NewsRequest = class {
     if (this.surveyAnswers !== null && this.surveyAnswers !== undefined) {
       output.writeFieldBegin('surveyAnswers', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.surveyAnswers.length);
-      for (let iter399 in this.surveyAnswers) {
-        if (this.surveyAnswers.hasOwnProperty(iter399)) {
-          iter399 = this.surveyAnswers[iter399];
-          iter399.write(output);
+      for (let iter414 in this.surveyAnswers) {
+        if (this.surveyAnswers.hasOwnProperty(iter414)) {
+          iter414 = this.surveyAnswers[iter414];
+          iter414.write(output);
         }
       }
       output.writeListEnd();
@@ -13826,12 +14057,12 @@ const Grants = module.exports.Grants = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.readKeys = [];
-          const _rtmp3401 = input.readListBegin();
-          const _size400 = _rtmp3401.size || 0;
-          for (let _i402 = 0; _i402 < _size400; ++_i402) {
-            let elem403 = null;
-            elem403 = input.readString();
-            this.readKeys.push(elem403);
+          const _rtmp3416 = input.readListBegin();
+          const _size415 = _rtmp3416.size || 0;
+          for (let _i417 = 0; _i417 < _size415; ++_i417) {
+            let elem418 = null;
+            elem418 = input.readString();
+            this.readKeys.push(elem418);
           }
           input.readListEnd();
         } else {
@@ -13841,12 +14072,12 @@ const Grants = module.exports.Grants = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writeKeys = [];
-          const _rtmp3405 = input.readListBegin();
-          const _size404 = _rtmp3405.size || 0;
-          for (let _i406 = 0; _i406 < _size404; ++_i406) {
-            let elem407 = null;
-            elem407 = input.readString();
-            this.writeKeys.push(elem407);
+          const _rtmp3420 = input.readListBegin();
+          const _size419 = _rtmp3420.size || 0;
+          for (let _i421 = 0; _i421 < _size419; ++_i421) {
+            let elem422 = null;
+            elem422 = input.readString();
+            this.writeKeys.push(elem422);
           }
           input.readListEnd();
         } else {
@@ -13856,12 +14087,12 @@ const Grants = module.exports.Grants = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.replicate = [];
-          const _rtmp3409 = input.readListBegin();
-          const _size408 = _rtmp3409.size || 0;
-          for (let _i410 = 0; _i410 < _size408; ++_i410) {
-            let elem411 = null;
-            elem411 = input.readString();
-            this.replicate.push(elem411);
+          const _rtmp3424 = input.readListBegin();
+          const _size423 = _rtmp3424.size || 0;
+          for (let _i425 = 0; _i425 < _size423; ++_i425) {
+            let elem426 = null;
+            elem426 = input.readString();
+            this.replicate.push(elem426);
           }
           input.readListEnd();
         } else {
@@ -13871,12 +14102,12 @@ const Grants = module.exports.Grants = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.admin = [];
-          const _rtmp3413 = input.readListBegin();
-          const _size412 = _rtmp3413.size || 0;
-          for (let _i414 = 0; _i414 < _size412; ++_i414) {
-            let elem415 = null;
-            elem415 = input.readString();
-            this.admin.push(elem415);
+          const _rtmp3428 = input.readListBegin();
+          const _size427 = _rtmp3428.size || 0;
+          for (let _i429 = 0; _i429 < _size427; ++_i429) {
+            let elem430 = null;
+            elem430 = input.readString();
+            this.admin.push(elem430);
           }
           input.readListEnd();
         } else {
@@ -13886,12 +14117,12 @@ const Grants = module.exports.Grants = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.readDatabases = [];
-          const _rtmp3417 = input.readListBegin();
-          const _size416 = _rtmp3417.size || 0;
-          for (let _i418 = 0; _i418 < _size416; ++_i418) {
-            let elem419 = null;
-            elem419 = input.readString();
-            this.readDatabases.push(elem419);
+          const _rtmp3432 = input.readListBegin();
+          const _size431 = _rtmp3432.size || 0;
+          for (let _i433 = 0; _i433 < _size431; ++_i433) {
+            let elem434 = null;
+            elem434 = input.readString();
+            this.readDatabases.push(elem434);
           }
           input.readListEnd();
         } else {
@@ -13901,12 +14132,12 @@ const Grants = module.exports.Grants = class {
         case 6:
         if (ftype == Thrift.Type.LIST) {
           this.writeDatabases = [];
-          const _rtmp3421 = input.readListBegin();
-          const _size420 = _rtmp3421.size || 0;
-          for (let _i422 = 0; _i422 < _size420; ++_i422) {
-            let elem423 = null;
-            elem423 = input.readString();
-            this.writeDatabases.push(elem423);
+          const _rtmp3436 = input.readListBegin();
+          const _size435 = _rtmp3436.size || 0;
+          for (let _i437 = 0; _i437 < _size435; ++_i437) {
+            let elem438 = null;
+            elem438 = input.readString();
+            this.writeDatabases.push(elem438);
           }
           input.readListEnd();
         } else {
@@ -13916,12 +14147,12 @@ const Grants = module.exports.Grants = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.readSubtrees = [];
-          const _rtmp3425 = input.readListBegin();
-          const _size424 = _rtmp3425.size || 0;
-          for (let _i426 = 0; _i426 < _size424; ++_i426) {
-            let elem427 = null;
-            elem427 = input.readString();
-            this.readSubtrees.push(elem427);
+          const _rtmp3440 = input.readListBegin();
+          const _size439 = _rtmp3440.size || 0;
+          for (let _i441 = 0; _i441 < _size439; ++_i441) {
+            let elem442 = null;
+            elem442 = input.readString();
+            this.readSubtrees.push(elem442);
           }
           input.readListEnd();
         } else {
@@ -13931,12 +14162,12 @@ const Grants = module.exports.Grants = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.writeSubtrees = [];
-          const _rtmp3429 = input.readListBegin();
-          const _size428 = _rtmp3429.size || 0;
-          for (let _i430 = 0; _i430 < _size428; ++_i430) {
-            let elem431 = null;
-            elem431 = input.readString();
-            this.writeSubtrees.push(elem431);
+          const _rtmp3444 = input.readListBegin();
+          const _size443 = _rtmp3444.size || 0;
+          for (let _i445 = 0; _i445 < _size443; ++_i445) {
+            let elem446 = null;
+            elem446 = input.readString();
+            this.writeSubtrees.push(elem446);
           }
           input.readListEnd();
         } else {
@@ -13957,10 +14188,10 @@ const Grants = module.exports.Grants = class {
     if (this.readKeys !== null && this.readKeys !== undefined) {
       output.writeFieldBegin('readKeys', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.readKeys.length);
-      for (let iter432 in this.readKeys) {
-        if (this.readKeys.hasOwnProperty(iter432)) {
-          iter432 = this.readKeys[iter432];
-          output.writeString(iter432);
+      for (let iter447 in this.readKeys) {
+        if (this.readKeys.hasOwnProperty(iter447)) {
+          iter447 = this.readKeys[iter447];
+          output.writeString(iter447);
         }
       }
       output.writeListEnd();
@@ -13969,10 +14200,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeKeys !== null && this.writeKeys !== undefined) {
       output.writeFieldBegin('writeKeys', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRING, this.writeKeys.length);
-      for (let iter433 in this.writeKeys) {
-        if (this.writeKeys.hasOwnProperty(iter433)) {
-          iter433 = this.writeKeys[iter433];
-          output.writeString(iter433);
+      for (let iter448 in this.writeKeys) {
+        if (this.writeKeys.hasOwnProperty(iter448)) {
+          iter448 = this.writeKeys[iter448];
+          output.writeString(iter448);
         }
       }
       output.writeListEnd();
@@ -13981,10 +14212,10 @@ const Grants = module.exports.Grants = class {
     if (this.replicate !== null && this.replicate !== undefined) {
       output.writeFieldBegin('replicate', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.replicate.length);
-      for (let iter434 in this.replicate) {
-        if (this.replicate.hasOwnProperty(iter434)) {
-          iter434 = this.replicate[iter434];
-          output.writeString(iter434);
+      for (let iter449 in this.replicate) {
+        if (this.replicate.hasOwnProperty(iter449)) {
+          iter449 = this.replicate[iter449];
+          output.writeString(iter449);
         }
       }
       output.writeListEnd();
@@ -13993,10 +14224,10 @@ const Grants = module.exports.Grants = class {
     if (this.admin !== null && this.admin !== undefined) {
       output.writeFieldBegin('admin', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRING, this.admin.length);
-      for (let iter435 in this.admin) {
-        if (this.admin.hasOwnProperty(iter435)) {
-          iter435 = this.admin[iter435];
-          output.writeString(iter435);
+      for (let iter450 in this.admin) {
+        if (this.admin.hasOwnProperty(iter450)) {
+          iter450 = this.admin[iter450];
+          output.writeString(iter450);
         }
       }
       output.writeListEnd();
@@ -14005,10 +14236,10 @@ const Grants = module.exports.Grants = class {
     if (this.readDatabases !== null && this.readDatabases !== undefined) {
       output.writeFieldBegin('readDatabases', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRING, this.readDatabases.length);
-      for (let iter436 in this.readDatabases) {
-        if (this.readDatabases.hasOwnProperty(iter436)) {
-          iter436 = this.readDatabases[iter436];
-          output.writeString(iter436);
+      for (let iter451 in this.readDatabases) {
+        if (this.readDatabases.hasOwnProperty(iter451)) {
+          iter451 = this.readDatabases[iter451];
+          output.writeString(iter451);
         }
       }
       output.writeListEnd();
@@ -14017,10 +14248,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeDatabases !== null && this.writeDatabases !== undefined) {
       output.writeFieldBegin('writeDatabases', Thrift.Type.LIST, 6);
       output.writeListBegin(Thrift.Type.STRING, this.writeDatabases.length);
-      for (let iter437 in this.writeDatabases) {
-        if (this.writeDatabases.hasOwnProperty(iter437)) {
-          iter437 = this.writeDatabases[iter437];
-          output.writeString(iter437);
+      for (let iter452 in this.writeDatabases) {
+        if (this.writeDatabases.hasOwnProperty(iter452)) {
+          iter452 = this.writeDatabases[iter452];
+          output.writeString(iter452);
         }
       }
       output.writeListEnd();
@@ -14029,10 +14260,10 @@ const Grants = module.exports.Grants = class {
     if (this.readSubtrees !== null && this.readSubtrees !== undefined) {
       output.writeFieldBegin('readSubtrees', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.readSubtrees.length);
-      for (let iter438 in this.readSubtrees) {
-        if (this.readSubtrees.hasOwnProperty(iter438)) {
-          iter438 = this.readSubtrees[iter438];
-          output.writeString(iter438);
+      for (let iter453 in this.readSubtrees) {
+        if (this.readSubtrees.hasOwnProperty(iter453)) {
+          iter453 = this.readSubtrees[iter453];
+          output.writeString(iter453);
         }
       }
       output.writeListEnd();
@@ -14041,10 +14272,10 @@ const Grants = module.exports.Grants = class {
     if (this.writeSubtrees !== null && this.writeSubtrees !== undefined) {
       output.writeFieldBegin('writeSubtrees', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRING, this.writeSubtrees.length);
-      for (let iter439 in this.writeSubtrees) {
-        if (this.writeSubtrees.hasOwnProperty(iter439)) {
-          iter439 = this.writeSubtrees[iter439];
-          output.writeString(iter439);
+      for (let iter454 in this.writeSubtrees) {
+        if (this.writeSubtrees.hasOwnProperty(iter454)) {
+          iter454 = this.writeSubtrees[iter454];
+          output.writeString(iter454);
         }
       }
       output.writeListEnd();
@@ -14170,13 +14401,13 @@ const Clocks = module.exports.Clocks = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3441 = input.readListBegin();
-          const _size440 = _rtmp3441.size || 0;
-          for (let _i442 = 0; _i442 < _size440; ++_i442) {
-            let elem443 = null;
-            elem443 = new ttypes.PeerClock();
-            elem443.read(input);
-            this.peers.push(elem443);
+          const _rtmp3456 = input.readListBegin();
+          const _size455 = _rtmp3456.size || 0;
+          for (let _i457 = 0; _i457 < _size455; ++_i457) {
+            let elem458 = null;
+            elem458 = new ttypes.PeerClock();
+            elem458.read(input);
+            this.peers.push(elem458);
           }
           input.readListEnd();
         } else {
@@ -14207,10 +14438,10 @@ const Clocks = module.exports.Clocks = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.peers.length);
-      for (let iter444 in this.peers) {
-        if (this.peers.hasOwnProperty(iter444)) {
-          iter444 = this.peers[iter444];
-          iter444.write(output);
+      for (let iter459 in this.peers) {
+        if (this.peers.hasOwnProperty(iter459)) {
+          iter459 = this.peers[iter459];
+          iter459.write(output);
         }
       }
       output.writeListEnd();
@@ -14367,13 +14598,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3446 = input.readListBegin();
-          const _size445 = _rtmp3446.size || 0;
-          for (let _i447 = 0; _i447 < _size445; ++_i447) {
-            let elem448 = null;
-            elem448 = new ttypes.VectorEntry();
-            elem448.read(input);
-            this.seen.push(elem448);
+          const _rtmp3461 = input.readListBegin();
+          const _size460 = _rtmp3461.size || 0;
+          for (let _i462 = 0; _i462 < _size460; ++_i462) {
+            let elem463 = null;
+            elem463 = new ttypes.VectorEntry();
+            elem463.read(input);
+            this.seen.push(elem463);
           }
           input.readListEnd();
         } else {
@@ -14404,13 +14635,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.waitsFor = [];
-          const _rtmp3450 = input.readListBegin();
-          const _size449 = _rtmp3450.size || 0;
-          for (let _i451 = 0; _i451 < _size449; ++_i451) {
-            let elem452 = null;
-            elem452 = new ttypes.Origin();
-            elem452.read(input);
-            this.waitsFor.push(elem452);
+          const _rtmp3465 = input.readListBegin();
+          const _size464 = _rtmp3465.size || 0;
+          for (let _i466 = 0; _i466 < _size464; ++_i466) {
+            let elem467 = null;
+            elem467 = new ttypes.Origin();
+            elem467.read(input);
+            this.waitsFor.push(elem467);
           }
           input.readListEnd();
         } else {
@@ -14420,13 +14651,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.retired = [];
-          const _rtmp3454 = input.readListBegin();
-          const _size453 = _rtmp3454.size || 0;
-          for (let _i455 = 0; _i455 < _size453; ++_i455) {
-            let elem456 = null;
-            elem456 = new ttypes.Origin();
-            elem456.read(input);
-            this.retired.push(elem456);
+          const _rtmp3469 = input.readListBegin();
+          const _size468 = _rtmp3469.size || 0;
+          for (let _i470 = 0; _i470 < _size468; ++_i470) {
+            let elem471 = null;
+            elem471 = new ttypes.Origin();
+            elem471.read(input);
+            this.retired.push(elem471);
           }
           input.readListEnd();
         } else {
@@ -14436,13 +14667,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.links = [];
-          const _rtmp3458 = input.readListBegin();
-          const _size457 = _rtmp3458.size || 0;
-          for (let _i459 = 0; _i459 < _size457; ++_i459) {
-            let elem460 = null;
-            elem460 = new ttypes.LinkStatus();
-            elem460.read(input);
-            this.links.push(elem460);
+          const _rtmp3473 = input.readListBegin();
+          const _size472 = _rtmp3473.size || 0;
+          for (let _i474 = 0; _i474 < _size472; ++_i474) {
+            let elem475 = null;
+            elem475 = new ttypes.LinkStatus();
+            elem475.read(input);
+            this.links.push(elem475);
           }
           input.readListEnd();
         } else {
@@ -14452,12 +14683,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.lacks = [];
-          const _rtmp3462 = input.readListBegin();
-          const _size461 = _rtmp3462.size || 0;
-          for (let _i463 = 0; _i463 < _size461; ++_i463) {
-            let elem464 = null;
-            elem464 = input.readString();
-            this.lacks.push(elem464);
+          const _rtmp3477 = input.readListBegin();
+          const _size476 = _rtmp3477.size || 0;
+          for (let _i478 = 0; _i478 < _size476; ++_i478) {
+            let elem479 = null;
+            elem479 = input.readString();
+            this.lacks.push(elem479);
           }
           input.readListEnd();
         } else {
@@ -14467,12 +14698,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.unmet = [];
-          const _rtmp3466 = input.readListBegin();
-          const _size465 = _rtmp3466.size || 0;
-          for (let _i467 = 0; _i467 < _size465; ++_i467) {
-            let elem468 = null;
-            elem468 = input.readString();
-            this.unmet.push(elem468);
+          const _rtmp3481 = input.readListBegin();
+          const _size480 = _rtmp3481.size || 0;
+          for (let _i482 = 0; _i482 < _size480; ++_i482) {
+            let elem483 = null;
+            elem483 = input.readString();
+            this.unmet.push(elem483);
           }
           input.readListEnd();
         } else {
@@ -14482,12 +14713,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 12:
         if (ftype == Thrift.Type.LIST) {
           this.notices = [];
-          const _rtmp3470 = input.readListBegin();
-          const _size469 = _rtmp3470.size || 0;
-          for (let _i471 = 0; _i471 < _size469; ++_i471) {
-            let elem472 = null;
-            elem472 = input.readString();
-            this.notices.push(elem472);
+          const _rtmp3485 = input.readListBegin();
+          const _size484 = _rtmp3485.size || 0;
+          for (let _i486 = 0; _i486 < _size484; ++_i486) {
+            let elem487 = null;
+            elem487 = input.readString();
+            this.notices.push(elem487);
           }
           input.readListEnd();
         } else {
@@ -14563,13 +14794,13 @@ const StatusReply = module.exports.StatusReply = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.unclaimed = [];
-          const _rtmp3474 = input.readListBegin();
-          const _size473 = _rtmp3474.size || 0;
-          for (let _i475 = 0; _i475 < _size473; ++_i475) {
-            let elem476 = null;
-            elem476 = new ttypes.VectorEntry();
-            elem476.read(input);
-            this.unclaimed.push(elem476);
+          const _rtmp3489 = input.readListBegin();
+          const _size488 = _rtmp3489.size || 0;
+          for (let _i490 = 0; _i490 < _size488; ++_i490) {
+            let elem491 = null;
+            elem491 = new ttypes.VectorEntry();
+            elem491.read(input);
+            this.unclaimed.push(elem491);
           }
           input.readListEnd();
         } else {
@@ -14579,12 +14810,12 @@ const StatusReply = module.exports.StatusReply = class {
         case 23:
         if (ftype == Thrift.Type.LIST) {
           this.noticeCodes = [];
-          const _rtmp3478 = input.readListBegin();
-          const _size477 = _rtmp3478.size || 0;
-          for (let _i479 = 0; _i479 < _size477; ++_i479) {
-            let elem480 = null;
-            elem480 = input.readString();
-            this.noticeCodes.push(elem480);
+          const _rtmp3493 = input.readListBegin();
+          const _size492 = _rtmp3493.size || 0;
+          for (let _i494 = 0; _i494 < _size492; ++_i494) {
+            let elem495 = null;
+            elem495 = input.readString();
+            this.noticeCodes.push(elem495);
           }
           input.readListEnd();
         } else {
@@ -14615,10 +14846,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter481 in this.seen) {
-        if (this.seen.hasOwnProperty(iter481)) {
-          iter481 = this.seen[iter481];
-          iter481.write(output);
+      for (let iter496 in this.seen) {
+        if (this.seen.hasOwnProperty(iter496)) {
+          iter496 = this.seen[iter496];
+          iter496.write(output);
         }
       }
       output.writeListEnd();
@@ -14642,10 +14873,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.waitsFor !== null && this.waitsFor !== undefined) {
       output.writeFieldBegin('waitsFor', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.waitsFor.length);
-      for (let iter482 in this.waitsFor) {
-        if (this.waitsFor.hasOwnProperty(iter482)) {
-          iter482 = this.waitsFor[iter482];
-          iter482.write(output);
+      for (let iter497 in this.waitsFor) {
+        if (this.waitsFor.hasOwnProperty(iter497)) {
+          iter497 = this.waitsFor[iter497];
+          iter497.write(output);
         }
       }
       output.writeListEnd();
@@ -14654,10 +14885,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.retired !== null && this.retired !== undefined) {
       output.writeFieldBegin('retired', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.retired.length);
-      for (let iter483 in this.retired) {
-        if (this.retired.hasOwnProperty(iter483)) {
-          iter483 = this.retired[iter483];
-          iter483.write(output);
+      for (let iter498 in this.retired) {
+        if (this.retired.hasOwnProperty(iter498)) {
+          iter498 = this.retired[iter498];
+          iter498.write(output);
         }
       }
       output.writeListEnd();
@@ -14666,10 +14897,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.links !== null && this.links !== undefined) {
       output.writeFieldBegin('links', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.links.length);
-      for (let iter484 in this.links) {
-        if (this.links.hasOwnProperty(iter484)) {
-          iter484 = this.links[iter484];
-          iter484.write(output);
+      for (let iter499 in this.links) {
+        if (this.links.hasOwnProperty(iter499)) {
+          iter499 = this.links[iter499];
+          iter499.write(output);
         }
       }
       output.writeListEnd();
@@ -14678,10 +14909,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.lacks !== null && this.lacks !== undefined) {
       output.writeFieldBegin('lacks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRING, this.lacks.length);
-      for (let iter485 in this.lacks) {
-        if (this.lacks.hasOwnProperty(iter485)) {
-          iter485 = this.lacks[iter485];
-          output.writeString(iter485);
+      for (let iter500 in this.lacks) {
+        if (this.lacks.hasOwnProperty(iter500)) {
+          iter500 = this.lacks[iter500];
+          output.writeString(iter500);
         }
       }
       output.writeListEnd();
@@ -14690,10 +14921,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unmet !== null && this.unmet !== undefined) {
       output.writeFieldBegin('unmet', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRING, this.unmet.length);
-      for (let iter486 in this.unmet) {
-        if (this.unmet.hasOwnProperty(iter486)) {
-          iter486 = this.unmet[iter486];
-          output.writeString(iter486);
+      for (let iter501 in this.unmet) {
+        if (this.unmet.hasOwnProperty(iter501)) {
+          iter501 = this.unmet[iter501];
+          output.writeString(iter501);
         }
       }
       output.writeListEnd();
@@ -14702,10 +14933,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.notices !== null && this.notices !== undefined) {
       output.writeFieldBegin('notices', Thrift.Type.LIST, 12);
       output.writeListBegin(Thrift.Type.STRING, this.notices.length);
-      for (let iter487 in this.notices) {
-        if (this.notices.hasOwnProperty(iter487)) {
-          iter487 = this.notices[iter487];
-          output.writeString(iter487);
+      for (let iter502 in this.notices) {
+        if (this.notices.hasOwnProperty(iter502)) {
+          iter502 = this.notices[iter502];
+          output.writeString(iter502);
         }
       }
       output.writeListEnd();
@@ -14759,10 +14990,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.unclaimed !== null && this.unclaimed !== undefined) {
       output.writeFieldBegin('unclaimed', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.STRUCT, this.unclaimed.length);
-      for (let iter488 in this.unclaimed) {
-        if (this.unclaimed.hasOwnProperty(iter488)) {
-          iter488 = this.unclaimed[iter488];
-          iter488.write(output);
+      for (let iter503 in this.unclaimed) {
+        if (this.unclaimed.hasOwnProperty(iter503)) {
+          iter503 = this.unclaimed[iter503];
+          iter503.write(output);
         }
       }
       output.writeListEnd();
@@ -14771,10 +15002,10 @@ const StatusReply = module.exports.StatusReply = class {
     if (this.noticeCodes !== null && this.noticeCodes !== undefined) {
       output.writeFieldBegin('noticeCodes', Thrift.Type.LIST, 23);
       output.writeListBegin(Thrift.Type.STRING, this.noticeCodes.length);
-      for (let iter489 in this.noticeCodes) {
-        if (this.noticeCodes.hasOwnProperty(iter489)) {
-          iter489 = this.noticeCodes[iter489];
-          output.writeString(iter489);
+      for (let iter504 in this.noticeCodes) {
+        if (this.noticeCodes.hasOwnProperty(iter504)) {
+          iter504 = this.noticeCodes[iter504];
+          output.writeString(iter504);
         }
       }
       output.writeListEnd();
@@ -14829,12 +15060,12 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.peers = [];
-          const _rtmp3491 = input.readListBegin();
-          const _size490 = _rtmp3491.size || 0;
-          for (let _i492 = 0; _i492 < _size490; ++_i492) {
-            let elem493 = null;
-            elem493 = input.readString();
-            this.peers.push(elem493);
+          const _rtmp3506 = input.readListBegin();
+          const _size505 = _rtmp3506.size || 0;
+          for (let _i507 = 0; _i507 < _size505; ++_i507) {
+            let elem508 = null;
+            elem508 = input.readString();
+            this.peers.push(elem508);
           }
           input.readListEnd();
         } else {
@@ -14883,10 +15114,10 @@ const StabilizeRequest = module.exports.StabilizeRequest = class {
     if (this.peers !== null && this.peers !== undefined) {
       output.writeFieldBegin('peers', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.peers.length);
-      for (let iter494 in this.peers) {
-        if (this.peers.hasOwnProperty(iter494)) {
-          iter494 = this.peers[iter494];
-          output.writeString(iter494);
+      for (let iter509 in this.peers) {
+        if (this.peers.hasOwnProperty(iter509)) {
+          iter509 = this.peers[iter509];
+          output.writeString(iter509);
         }
       }
       output.writeListEnd();
@@ -15054,13 +15285,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.outcomes = [];
-          const _rtmp3496 = input.readListBegin();
-          const _size495 = _rtmp3496.size || 0;
-          for (let _i497 = 0; _i497 < _size495; ++_i497) {
-            let elem498 = null;
-            elem498 = new ttypes.PullOutcome();
-            elem498.read(input);
-            this.outcomes.push(elem498);
+          const _rtmp3511 = input.readListBegin();
+          const _size510 = _rtmp3511.size || 0;
+          for (let _i512 = 0; _i512 < _size510; ++_i512) {
+            let elem513 = null;
+            elem513 = new ttypes.PullOutcome();
+            elem513.read(input);
+            this.outcomes.push(elem513);
           }
           input.readListEnd();
         } else {
@@ -15070,13 +15301,13 @@ const StabilizeReply = module.exports.StabilizeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3500 = input.readListBegin();
-          const _size499 = _rtmp3500.size || 0;
-          for (let _i501 = 0; _i501 < _size499; ++_i501) {
-            let elem502 = null;
-            elem502 = new ttypes.VectorEntry();
-            elem502.read(input);
-            this.seen.push(elem502);
+          const _rtmp3515 = input.readListBegin();
+          const _size514 = _rtmp3515.size || 0;
+          for (let _i516 = 0; _i516 < _size514; ++_i516) {
+            let elem517 = null;
+            elem517 = new ttypes.VectorEntry();
+            elem517.read(input);
+            this.seen.push(elem517);
           }
           input.readListEnd();
         } else {
@@ -15104,10 +15335,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.outcomes !== null && this.outcomes !== undefined) {
       output.writeFieldBegin('outcomes', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.outcomes.length);
-      for (let iter503 in this.outcomes) {
-        if (this.outcomes.hasOwnProperty(iter503)) {
-          iter503 = this.outcomes[iter503];
-          iter503.write(output);
+      for (let iter518 in this.outcomes) {
+        if (this.outcomes.hasOwnProperty(iter518)) {
+          iter518 = this.outcomes[iter518];
+          iter518.write(output);
         }
       }
       output.writeListEnd();
@@ -15116,10 +15347,10 @@ const StabilizeReply = module.exports.StabilizeReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter504 in this.seen) {
-        if (this.seen.hasOwnProperty(iter504)) {
-          iter504 = this.seen[iter504];
-          iter504.write(output);
+      for (let iter519 in this.seen) {
+        if (this.seen.hasOwnProperty(iter519)) {
+          iter519 = this.seen[iter519];
+          iter519.write(output);
         }
       }
       output.writeListEnd();
@@ -15303,13 +15534,13 @@ const StoreReply = module.exports.StoreReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3506 = input.readListBegin();
-          const _size505 = _rtmp3506.size || 0;
-          for (let _i507 = 0; _i507 < _size505; ++_i507) {
-            let elem508 = null;
-            elem508 = new ttypes.StoreEntry();
-            elem508.read(input);
-            this.entries.push(elem508);
+          const _rtmp3521 = input.readListBegin();
+          const _size520 = _rtmp3521.size || 0;
+          for (let _i522 = 0; _i522 < _size520; ++_i522) {
+            let elem523 = null;
+            elem523 = new ttypes.StoreEntry();
+            elem523.read(input);
+            this.entries.push(elem523);
           }
           input.readListEnd();
         } else {
@@ -15337,10 +15568,10 @@ const StoreReply = module.exports.StoreReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter509 in this.entries) {
-        if (this.entries.hasOwnProperty(iter509)) {
-          iter509 = this.entries[iter509];
-          iter509.write(output);
+      for (let iter524 in this.entries) {
+        if (this.entries.hasOwnProperty(iter524)) {
+          iter524 = this.entries[iter524];
+          iter524.write(output);
         }
       }
       output.writeListEnd();
@@ -15645,13 +15876,13 @@ const LogReply = module.exports.LogReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.entries = [];
-          const _rtmp3511 = input.readListBegin();
-          const _size510 = _rtmp3511.size || 0;
-          for (let _i512 = 0; _i512 < _size510; ++_i512) {
-            let elem513 = null;
-            elem513 = new ttypes.LogEntry();
-            elem513.read(input);
-            this.entries.push(elem513);
+          const _rtmp3526 = input.readListBegin();
+          const _size525 = _rtmp3526.size || 0;
+          for (let _i527 = 0; _i527 < _size525; ++_i527) {
+            let elem528 = null;
+            elem528 = new ttypes.LogEntry();
+            elem528.read(input);
+            this.entries.push(elem528);
           }
           input.readListEnd();
         } else {
@@ -15679,10 +15910,10 @@ const LogReply = module.exports.LogReply = class {
     if (this.entries !== null && this.entries !== undefined) {
       output.writeFieldBegin('entries', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.entries.length);
-      for (let iter514 in this.entries) {
-        if (this.entries.hasOwnProperty(iter514)) {
-          iter514 = this.entries[iter514];
-          iter514.write(output);
+      for (let iter529 in this.entries) {
+        if (this.entries.hasOwnProperty(iter529)) {
+          iter529 = this.entries[iter529];
+          iter529.write(output);
         }
       }
       output.writeListEnd();
@@ -15748,13 +15979,13 @@ const ExportRequest = module.exports.ExportRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3516 = input.readListBegin();
-          const _size515 = _rtmp3516.size || 0;
-          for (let _i517 = 0; _i517 < _size515; ++_i517) {
-            let elem518 = null;
-            elem518 = new ttypes.VectorEntry();
-            elem518.read(input);
-            this.since.push(elem518);
+          const _rtmp3531 = input.readListBegin();
+          const _size530 = _rtmp3531.size || 0;
+          for (let _i532 = 0; _i532 < _size530; ++_i532) {
+            let elem533 = null;
+            elem533 = new ttypes.VectorEntry();
+            elem533.read(input);
+            this.since.push(elem533);
           }
           input.readListEnd();
         } else {
@@ -15812,10 +16043,10 @@ const ExportRequest = module.exports.ExportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter519 in this.since) {
-        if (this.since.hasOwnProperty(iter519)) {
-          iter519 = this.since[iter519];
-          iter519.write(output);
+      for (let iter534 in this.since) {
+        if (this.since.hasOwnProperty(iter534)) {
+          iter534 = this.since[iter534];
+          iter534.write(output);
         }
       }
       output.writeListEnd();
@@ -15986,13 +16217,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3521 = input.readListBegin();
-          const _size520 = _rtmp3521.size || 0;
-          for (let _i522 = 0; _i522 < _size520; ++_i522) {
-            let elem523 = null;
-            elem523 = new ttypes.VectorEntry();
-            elem523.read(input);
-            this.since.push(elem523);
+          const _rtmp3536 = input.readListBegin();
+          const _size535 = _rtmp3536.size || 0;
+          for (let _i537 = 0; _i537 < _size535; ++_i537) {
+            let elem538 = null;
+            elem538 = new ttypes.VectorEntry();
+            elem538.read(input);
+            this.since.push(elem538);
           }
           input.readListEnd();
         } else {
@@ -16002,13 +16233,13 @@ const ImportRequest = module.exports.ImportRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3525 = input.readListBegin();
-          const _size524 = _rtmp3525.size || 0;
-          for (let _i526 = 0; _i526 < _size524; ++_i526) {
-            let elem527 = null;
-            elem527 = new ttypes.VectorEntry();
-            elem527.read(input);
-            this.seen.push(elem527);
+          const _rtmp3540 = input.readListBegin();
+          const _size539 = _rtmp3540.size || 0;
+          for (let _i541 = 0; _i541 < _size539; ++_i541) {
+            let elem542 = null;
+            elem542 = new ttypes.VectorEntry();
+            elem542.read(input);
+            this.seen.push(elem542);
           }
           input.readListEnd();
         } else {
@@ -16046,10 +16277,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter528 in this.since) {
-        if (this.since.hasOwnProperty(iter528)) {
-          iter528 = this.since[iter528];
-          iter528.write(output);
+      for (let iter543 in this.since) {
+        if (this.since.hasOwnProperty(iter543)) {
+          iter543 = this.since[iter543];
+          iter543.write(output);
         }
       }
       output.writeListEnd();
@@ -16058,10 +16289,10 @@ const ImportRequest = module.exports.ImportRequest = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter529 in this.seen) {
-        if (this.seen.hasOwnProperty(iter529)) {
-          iter529 = this.seen[iter529];
-          iter529.write(output);
+      for (let iter544 in this.seen) {
+        if (this.seen.hasOwnProperty(iter544)) {
+          iter544 = this.seen[iter544];
+          iter544.write(output);
         }
       }
       output.writeListEnd();
@@ -16292,13 +16523,13 @@ const BundleHead = module.exports.BundleHead = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.since = [];
-          const _rtmp3531 = input.readListBegin();
-          const _size530 = _rtmp3531.size || 0;
-          for (let _i532 = 0; _i532 < _size530; ++_i532) {
-            let elem533 = null;
-            elem533 = new ttypes.VectorEntry();
-            elem533.read(input);
-            this.since.push(elem533);
+          const _rtmp3546 = input.readListBegin();
+          const _size545 = _rtmp3546.size || 0;
+          for (let _i547 = 0; _i547 < _size545; ++_i547) {
+            let elem548 = null;
+            elem548 = new ttypes.VectorEntry();
+            elem548.read(input);
+            this.since.push(elem548);
           }
           input.readListEnd();
         } else {
@@ -16336,10 +16567,10 @@ const BundleHead = module.exports.BundleHead = class {
     if (this.since !== null && this.since !== undefined) {
       output.writeFieldBegin('since', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRUCT, this.since.length);
-      for (let iter534 in this.since) {
-        if (this.since.hasOwnProperty(iter534)) {
-          iter534 = this.since[iter534];
-          iter534.write(output);
+      for (let iter549 in this.since) {
+        if (this.since.hasOwnProperty(iter549)) {
+          iter549 = this.since[iter549];
+          iter549.write(output);
         }
       }
       output.writeListEnd();
@@ -16387,12 +16618,12 @@ const BundleSignature = module.exports.BundleSignature = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.certificates = [];
-          const _rtmp3536 = input.readListBegin();
-          const _size535 = _rtmp3536.size || 0;
-          for (let _i537 = 0; _i537 < _size535; ++_i537) {
-            let elem538 = null;
-            elem538 = input.readBinary();
-            this.certificates.push(elem538);
+          const _rtmp3551 = input.readListBegin();
+          const _size550 = _rtmp3551.size || 0;
+          for (let _i552 = 0; _i552 < _size550; ++_i552) {
+            let elem553 = null;
+            elem553 = input.readBinary();
+            this.certificates.push(elem553);
           }
           input.readListEnd();
         } else {
@@ -16420,10 +16651,10 @@ const BundleSignature = module.exports.BundleSignature = class {
     if (this.certificates !== null && this.certificates !== undefined) {
       output.writeFieldBegin('certificates', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRING, this.certificates.length);
-      for (let iter539 in this.certificates) {
-        if (this.certificates.hasOwnProperty(iter539)) {
-          iter539 = this.certificates[iter539];
-          output.writeBinary(iter539);
+      for (let iter554 in this.certificates) {
+        if (this.certificates.hasOwnProperty(iter554)) {
+          iter554 = this.certificates[iter554];
+          output.writeBinary(iter554);
         }
       }
       output.writeListEnd();
@@ -16727,13 +16958,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3541 = input.readListBegin();
-          const _size540 = _rtmp3541.size || 0;
-          for (let _i542 = 0; _i542 < _size540; ++_i542) {
-            let elem543 = null;
-            elem543 = new ttypes.VectorEntry();
-            elem543.read(input);
-            this.seen.push(elem543);
+          const _rtmp3556 = input.readListBegin();
+          const _size555 = _rtmp3556.size || 0;
+          for (let _i557 = 0; _i557 < _size555; ++_i557) {
+            let elem558 = null;
+            elem558 = new ttypes.VectorEntry();
+            elem558.read(input);
+            this.seen.push(elem558);
           }
           input.readListEnd();
         } else {
@@ -16766,13 +16997,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.replaced = [];
-          const _rtmp3545 = input.readListBegin();
-          const _size544 = _rtmp3545.size || 0;
-          for (let _i546 = 0; _i546 < _size544; ++_i546) {
-            let elem547 = null;
-            elem547 = new ttypes.VectorEntry();
-            elem547.read(input);
-            this.replaced.push(elem547);
+          const _rtmp3560 = input.readListBegin();
+          const _size559 = _rtmp3560.size || 0;
+          for (let _i561 = 0; _i561 < _size559; ++_i561) {
+            let elem562 = null;
+            elem562 = new ttypes.VectorEntry();
+            elem562.read(input);
+            this.replaced.push(elem562);
           }
           input.readListEnd();
         } else {
@@ -16797,13 +17028,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 8:
         if (ftype == Thrift.Type.LIST) {
           this.corrections = [];
-          const _rtmp3549 = input.readListBegin();
-          const _size548 = _rtmp3549.size || 0;
-          for (let _i550 = 0; _i550 < _size548; ++_i550) {
-            let elem551 = null;
-            elem551 = new ttypes.Correction();
-            elem551.read(input);
-            this.corrections.push(elem551);
+          const _rtmp3564 = input.readListBegin();
+          const _size563 = _rtmp3564.size || 0;
+          for (let _i565 = 0; _i565 < _size563; ++_i565) {
+            let elem566 = null;
+            elem566 = new ttypes.Correction();
+            elem566.read(input);
+            this.corrections.push(elem566);
           }
           input.readListEnd();
         } else {
@@ -16813,13 +17044,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 9:
         if (ftype == Thrift.Type.LIST) {
           this.starts = [];
-          const _rtmp3553 = input.readListBegin();
-          const _size552 = _rtmp3553.size || 0;
-          for (let _i554 = 0; _i554 < _size552; ++_i554) {
-            let elem555 = null;
-            elem555 = new ttypes.OriginStarts();
-            elem555.read(input);
-            this.starts.push(elem555);
+          const _rtmp3568 = input.readListBegin();
+          const _size567 = _rtmp3568.size || 0;
+          for (let _i569 = 0; _i569 < _size567; ++_i569) {
+            let elem570 = null;
+            elem570 = new ttypes.OriginStarts();
+            elem570.read(input);
+            this.starts.push(elem570);
           }
           input.readListEnd();
         } else {
@@ -16829,13 +17060,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.forks = [];
-          const _rtmp3557 = input.readListBegin();
-          const _size556 = _rtmp3557.size || 0;
-          for (let _i558 = 0; _i558 < _size556; ++_i558) {
-            let elem559 = null;
-            elem559 = new ttypes.Fork();
-            elem559.read(input);
-            this.forks.push(elem559);
+          const _rtmp3572 = input.readListBegin();
+          const _size571 = _rtmp3572.size || 0;
+          for (let _i573 = 0; _i573 < _size571; ++_i573) {
+            let elem574 = null;
+            elem574 = new ttypes.Fork();
+            elem574.read(input);
+            this.forks.push(elem574);
           }
           input.readListEnd();
         } else {
@@ -16845,13 +17076,13 @@ const BundleEnd = module.exports.BundleEnd = class {
         case 11:
         if (ftype == Thrift.Type.LIST) {
           this.gaps = [];
-          const _rtmp3561 = input.readListBegin();
-          const _size560 = _rtmp3561.size || 0;
-          for (let _i562 = 0; _i562 < _size560; ++_i562) {
-            let elem563 = null;
-            elem563 = new ttypes.Gap();
-            elem563.read(input);
-            this.gaps.push(elem563);
+          const _rtmp3576 = input.readListBegin();
+          const _size575 = _rtmp3576.size || 0;
+          for (let _i577 = 0; _i577 < _size575; ++_i577) {
+            let elem578 = null;
+            elem578 = new ttypes.Gap();
+            elem578.read(input);
+            this.gaps.push(elem578);
           }
           input.readListEnd();
         } else {
@@ -16888,10 +17119,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter564 in this.seen) {
-        if (this.seen.hasOwnProperty(iter564)) {
-          iter564 = this.seen[iter564];
-          iter564.write(output);
+      for (let iter579 in this.seen) {
+        if (this.seen.hasOwnProperty(iter579)) {
+          iter579 = this.seen[iter579];
+          iter579.write(output);
         }
       }
       output.writeListEnd();
@@ -16915,10 +17146,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.replaced !== null && this.replaced !== undefined) {
       output.writeFieldBegin('replaced', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.replaced.length);
-      for (let iter565 in this.replaced) {
-        if (this.replaced.hasOwnProperty(iter565)) {
-          iter565 = this.replaced[iter565];
-          iter565.write(output);
+      for (let iter580 in this.replaced) {
+        if (this.replaced.hasOwnProperty(iter580)) {
+          iter580 = this.replaced[iter580];
+          iter580.write(output);
         }
       }
       output.writeListEnd();
@@ -16937,10 +17168,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.corrections !== null && this.corrections !== undefined) {
       output.writeFieldBegin('corrections', Thrift.Type.LIST, 8);
       output.writeListBegin(Thrift.Type.STRUCT, this.corrections.length);
-      for (let iter566 in this.corrections) {
-        if (this.corrections.hasOwnProperty(iter566)) {
-          iter566 = this.corrections[iter566];
-          iter566.write(output);
+      for (let iter581 in this.corrections) {
+        if (this.corrections.hasOwnProperty(iter581)) {
+          iter581 = this.corrections[iter581];
+          iter581.write(output);
         }
       }
       output.writeListEnd();
@@ -16949,10 +17180,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.starts !== null && this.starts !== undefined) {
       output.writeFieldBegin('starts', Thrift.Type.LIST, 9);
       output.writeListBegin(Thrift.Type.STRUCT, this.starts.length);
-      for (let iter567 in this.starts) {
-        if (this.starts.hasOwnProperty(iter567)) {
-          iter567 = this.starts[iter567];
-          iter567.write(output);
+      for (let iter582 in this.starts) {
+        if (this.starts.hasOwnProperty(iter582)) {
+          iter582 = this.starts[iter582];
+          iter582.write(output);
         }
       }
       output.writeListEnd();
@@ -16961,10 +17192,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.forks !== null && this.forks !== undefined) {
       output.writeFieldBegin('forks', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.forks.length);
-      for (let iter568 in this.forks) {
-        if (this.forks.hasOwnProperty(iter568)) {
-          iter568 = this.forks[iter568];
-          iter568.write(output);
+      for (let iter583 in this.forks) {
+        if (this.forks.hasOwnProperty(iter583)) {
+          iter583 = this.forks[iter583];
+          iter583.write(output);
         }
       }
       output.writeListEnd();
@@ -16973,10 +17204,10 @@ const BundleEnd = module.exports.BundleEnd = class {
     if (this.gaps !== null && this.gaps !== undefined) {
       output.writeFieldBegin('gaps', Thrift.Type.LIST, 11);
       output.writeListBegin(Thrift.Type.STRUCT, this.gaps.length);
-      for (let iter569 in this.gaps) {
-        if (this.gaps.hasOwnProperty(iter569)) {
-          iter569 = this.gaps[iter569];
-          iter569.write(output);
+      for (let iter584 in this.gaps) {
+        if (this.gaps.hasOwnProperty(iter584)) {
+          iter584 = this.gaps[iter584];
+          iter584.write(output);
         }
       }
       output.writeListEnd();
@@ -17061,12 +17292,12 @@ const DigestRequest = module.exports.DigestRequest = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ends = [];
-          const _rtmp3571 = input.readListBegin();
-          const _size570 = _rtmp3571.size || 0;
-          for (let _i572 = 0; _i572 < _size570; ++_i572) {
-            let elem573 = null;
-            elem573 = input.readString();
-            this.ends.push(elem573);
+          const _rtmp3586 = input.readListBegin();
+          const _size585 = _rtmp3586.size || 0;
+          for (let _i587 = 0; _i587 < _size585; ++_i587) {
+            let elem588 = null;
+            elem588 = input.readString();
+            this.ends.push(elem588);
           }
           input.readListEnd();
         } else {
@@ -17118,10 +17349,10 @@ const DigestRequest = module.exports.DigestRequest = class {
     if (this.ends !== null && this.ends !== undefined) {
       output.writeFieldBegin('ends', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ends.length);
-      for (let iter574 in this.ends) {
-        if (this.ends.hasOwnProperty(iter574)) {
-          iter574 = this.ends[iter574];
-          output.writeString(iter574);
+      for (let iter589 in this.ends) {
+        if (this.ends.hasOwnProperty(iter589)) {
+          iter589 = this.ends[iter589];
+          output.writeString(iter589);
         }
       }
       output.writeListEnd();
@@ -17185,13 +17416,13 @@ const StoredKey = module.exports.StoredKey = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.writes = [];
-          const _rtmp3576 = input.readListBegin();
-          const _size575 = _rtmp3576.size || 0;
-          for (let _i577 = 0; _i577 < _size575; ++_i577) {
-            let elem578 = null;
-            elem578 = new ttypes.VectorEntry();
-            elem578.read(input);
-            this.writes.push(elem578);
+          const _rtmp3591 = input.readListBegin();
+          const _size590 = _rtmp3591.size || 0;
+          for (let _i592 = 0; _i592 < _size590; ++_i592) {
+            let elem593 = null;
+            elem593 = new ttypes.VectorEntry();
+            elem593.read(input);
+            this.writes.push(elem593);
           }
           input.readListEnd();
         } else {
@@ -17217,10 +17448,10 @@ const StoredKey = module.exports.StoredKey = class {
     if (this.writes !== null && this.writes !== undefined) {
       output.writeFieldBegin('writes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.writes.length);
-      for (let iter579 in this.writes) {
-        if (this.writes.hasOwnProperty(iter579)) {
-          iter579 = this.writes[iter579];
-          iter579.write(output);
+      for (let iter594 in this.writes) {
+        if (this.writes.hasOwnProperty(iter594)) {
+          iter594 = this.writes[iter594];
+          iter594.write(output);
         }
       }
       output.writeListEnd();
@@ -17371,13 +17602,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.ranges = [];
-          const _rtmp3581 = input.readListBegin();
-          const _size580 = _rtmp3581.size || 0;
-          for (let _i582 = 0; _i582 < _size580; ++_i582) {
-            let elem583 = null;
-            elem583 = new ttypes.RangeDigest();
-            elem583.read(input);
-            this.ranges.push(elem583);
+          const _rtmp3596 = input.readListBegin();
+          const _size595 = _rtmp3596.size || 0;
+          for (let _i597 = 0; _i597 < _size595; ++_i597) {
+            let elem598 = null;
+            elem598 = new ttypes.RangeDigest();
+            elem598.read(input);
+            this.ranges.push(elem598);
           }
           input.readListEnd();
         } else {
@@ -17387,13 +17618,13 @@ const DigestReply = module.exports.DigestReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.seen = [];
-          const _rtmp3585 = input.readListBegin();
-          const _size584 = _rtmp3585.size || 0;
-          for (let _i586 = 0; _i586 < _size584; ++_i586) {
-            let elem587 = null;
-            elem587 = new ttypes.VectorEntry();
-            elem587.read(input);
-            this.seen.push(elem587);
+          const _rtmp3600 = input.readListBegin();
+          const _size599 = _rtmp3600.size || 0;
+          for (let _i601 = 0; _i601 < _size599; ++_i601) {
+            let elem602 = null;
+            elem602 = new ttypes.VectorEntry();
+            elem602.read(input);
+            this.seen.push(elem602);
           }
           input.readListEnd();
         } else {
@@ -17421,10 +17652,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.ranges !== null && this.ranges !== undefined) {
       output.writeFieldBegin('ranges', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.ranges.length);
-      for (let iter588 in this.ranges) {
-        if (this.ranges.hasOwnProperty(iter588)) {
-          iter588 = this.ranges[iter588];
-          iter588.write(output);
+      for (let iter603 in this.ranges) {
+        if (this.ranges.hasOwnProperty(iter603)) {
+          iter603 = this.ranges[iter603];
+          iter603.write(output);
         }
       }
       output.writeListEnd();
@@ -17433,10 +17664,10 @@ const DigestReply = module.exports.DigestReply = class {
     if (this.seen !== null && this.seen !== undefined) {
       output.writeFieldBegin('seen', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.seen.length);
-      for (let iter589 in this.seen) {
-        if (this.seen.hasOwnProperty(iter589)) {
-          iter589 = this.seen[iter589];
-          iter589.write(output);
+      for (let iter604 in this.seen) {
+        if (this.seen.hasOwnProperty(iter604)) {
+          iter604 = this.seen[iter604];
+          iter604.write(output);
         }
       }
       output.writeListEnd();
@@ -18173,13 +18404,13 @@ const ChangeRequest = module.exports.ChangeRequest = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.changes = [];
-          const _rtmp3591 = input.readListBegin();
-          const _size590 = _rtmp3591.size || 0;
-          for (let _i592 = 0; _i592 < _size590; ++_i592) {
-            let elem593 = null;
-            elem593 = new ttypes.NodeChange();
-            elem593.read(input);
-            this.changes.push(elem593);
+          const _rtmp3606 = input.readListBegin();
+          const _size605 = _rtmp3606.size || 0;
+          for (let _i607 = 0; _i607 < _size605; ++_i607) {
+            let elem608 = null;
+            elem608 = new ttypes.NodeChange();
+            elem608.read(input);
+            this.changes.push(elem608);
           }
           input.readListEnd();
         } else {
@@ -18241,10 +18472,10 @@ const ChangeRequest = module.exports.ChangeRequest = class {
     if (this.changes !== null && this.changes !== undefined) {
       output.writeFieldBegin('changes', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.changes.length);
-      for (let iter594 in this.changes) {
-        if (this.changes.hasOwnProperty(iter594)) {
-          iter594 = this.changes[iter594];
-          iter594.write(output);
+      for (let iter609 in this.changes) {
+        if (this.changes.hasOwnProperty(iter609)) {
+          iter609 = this.changes[iter609];
+          iter609.write(output);
         }
       }
       output.writeListEnd();
@@ -18473,13 +18704,13 @@ const ChangeReply = module.exports.ChangeReply = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3596 = input.readListBegin();
-          const _size595 = _rtmp3596.size || 0;
-          for (let _i597 = 0; _i597 < _size595; ++_i597) {
-            let elem598 = null;
-            elem598 = new ttypes.ChangedNode();
-            elem598.read(input);
-            this.nodes.push(elem598);
+          const _rtmp3611 = input.readListBegin();
+          const _size610 = _rtmp3611.size || 0;
+          for (let _i612 = 0; _i612 < _size610; ++_i612) {
+            let elem613 = null;
+            elem613 = new ttypes.ChangedNode();
+            elem613.read(input);
+            this.nodes.push(elem613);
           }
           input.readListEnd();
         } else {
@@ -18520,10 +18751,10 @@ const ChangeReply = module.exports.ChangeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter599 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter599)) {
-          iter599 = this.nodes[iter599];
-          iter599.write(output);
+      for (let iter614 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter614)) {
+          iter614 = this.nodes[iter614];
+          iter614.write(output);
         }
       }
       output.writeListEnd();
@@ -18576,13 +18807,13 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.requests = [];
-          const _rtmp3601 = input.readListBegin();
-          const _size600 = _rtmp3601.size || 0;
-          for (let _i602 = 0; _i602 < _size600; ++_i602) {
-            let elem603 = null;
-            elem603 = new ttypes.ChangeRequest();
-            elem603.read(input);
-            this.requests.push(elem603);
+          const _rtmp3616 = input.readListBegin();
+          const _size615 = _rtmp3616.size || 0;
+          for (let _i617 = 0; _i617 < _size615; ++_i617) {
+            let elem618 = null;
+            elem618 = new ttypes.ChangeRequest();
+            elem618.read(input);
+            this.requests.push(elem618);
           }
           input.readListEnd();
         } else {
@@ -18610,10 +18841,10 @@ const ChangeManyRequest = module.exports.ChangeManyRequest = class {
     if (this.requests !== null && this.requests !== undefined) {
       output.writeFieldBegin('requests', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.requests.length);
-      for (let iter604 in this.requests) {
-        if (this.requests.hasOwnProperty(iter604)) {
-          iter604 = this.requests[iter604];
-          iter604.write(output);
+      for (let iter619 in this.requests) {
+        if (this.requests.hasOwnProperty(iter619)) {
+          iter619 = this.requests[iter619];
+          iter619.write(output);
         }
       }
       output.writeListEnd();
@@ -18655,13 +18886,13 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.replies = [];
-          const _rtmp3606 = input.readListBegin();
-          const _size605 = _rtmp3606.size || 0;
-          for (let _i607 = 0; _i607 < _size605; ++_i607) {
-            let elem608 = null;
-            elem608 = new ttypes.ChangeReply();
-            elem608.read(input);
-            this.replies.push(elem608);
+          const _rtmp3621 = input.readListBegin();
+          const _size620 = _rtmp3621.size || 0;
+          for (let _i622 = 0; _i622 < _size620; ++_i622) {
+            let elem623 = null;
+            elem623 = new ttypes.ChangeReply();
+            elem623.read(input);
+            this.replies.push(elem623);
           }
           input.readListEnd();
         } else {
@@ -18685,10 +18916,10 @@ const ChangeManyReply = module.exports.ChangeManyReply = class {
     if (this.replies !== null && this.replies !== undefined) {
       output.writeFieldBegin('replies', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.replies.length);
-      for (let iter609 in this.replies) {
-        if (this.replies.hasOwnProperty(iter609)) {
-          iter609 = this.replies[iter609];
-          iter609.write(output);
+      for (let iter624 in this.replies) {
+        if (this.replies.hasOwnProperty(iter624)) {
+          iter624 = this.replies[iter624];
+          iter624.write(output);
         }
       }
       output.writeListEnd();
@@ -19357,12 +19588,12 @@ const NodeReply = module.exports.NodeReply = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.children = [];
-          const _rtmp3611 = input.readListBegin();
-          const _size610 = _rtmp3611.size || 0;
-          for (let _i612 = 0; _i612 < _size610; ++_i612) {
-            let elem613 = null;
-            elem613 = input.readString();
-            this.children.push(elem613);
+          const _rtmp3626 = input.readListBegin();
+          const _size625 = _rtmp3626.size || 0;
+          for (let _i627 = 0; _i627 < _size625; ++_i627) {
+            let elem628 = null;
+            elem628 = input.readString();
+            this.children.push(elem628);
           }
           input.readListEnd();
         } else {
@@ -19386,13 +19617,13 @@ const NodeReply = module.exports.NodeReply = class {
         case 10:
         if (ftype == Thrift.Type.LIST) {
           this.nodes = [];
-          const _rtmp3615 = input.readListBegin();
-          const _size614 = _rtmp3615.size || 0;
-          for (let _i616 = 0; _i616 < _size614; ++_i616) {
-            let elem617 = null;
-            elem617 = new ttypes.ListedNode();
-            elem617.read(input);
-            this.nodes.push(elem617);
+          const _rtmp3630 = input.readListBegin();
+          const _size629 = _rtmp3630.size || 0;
+          for (let _i631 = 0; _i631 < _size629; ++_i631) {
+            let elem632 = null;
+            elem632 = new ttypes.ListedNode();
+            elem632.read(input);
+            this.nodes.push(elem632);
           }
           input.readListEnd();
         } else {
@@ -19443,10 +19674,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter618 in this.children) {
-        if (this.children.hasOwnProperty(iter618)) {
-          iter618 = this.children[iter618];
-          output.writeString(iter618);
+      for (let iter633 in this.children) {
+        if (this.children.hasOwnProperty(iter633)) {
+          iter633 = this.children[iter633];
+          output.writeString(iter633);
         }
       }
       output.writeListEnd();
@@ -19465,10 +19696,10 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.nodes !== null && this.nodes !== undefined) {
       output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
       output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
-      for (let iter619 in this.nodes) {
-        if (this.nodes.hasOwnProperty(iter619)) {
-          iter619 = this.nodes[iter619];
-          iter619.write(output);
+      for (let iter634 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter634)) {
+          iter634 = this.nodes[iter634];
+          iter634.write(output);
         }
       }
       output.writeListEnd();
@@ -19763,13 +19994,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3621 = input.readListBegin();
-          const _size620 = _rtmp3621.size || 0;
-          for (let _i622 = 0; _i622 < _size620; ++_i622) {
-            let elem623 = null;
-            elem623 = new ttypes.NodeEvent();
-            elem623.read(input);
-            this.events.push(elem623);
+          const _rtmp3636 = input.readListBegin();
+          const _size635 = _rtmp3636.size || 0;
+          for (let _i637 = 0; _i637 < _size635; ++_i637) {
+            let elem638 = null;
+            elem638 = new ttypes.NodeEvent();
+            elem638.read(input);
+            this.events.push(elem638);
           }
           input.readListEnd();
         } else {
@@ -19811,10 +20042,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter624 in this.events) {
-        if (this.events.hasOwnProperty(iter624)) {
-          iter624 = this.events[iter624];
-          iter624.write(output);
+      for (let iter639 in this.events) {
+        if (this.events.hasOwnProperty(iter639)) {
+          iter639 = this.events[iter639];
+          iter639.write(output);
         }
       }
       output.writeListEnd();
@@ -20296,12 +20527,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.pendingRestart = [];
-          const _rtmp3626 = input.readListBegin();
-          const _size625 = _rtmp3626.size || 0;
-          for (let _i627 = 0; _i627 < _size625; ++_i627) {
-            let elem628 = null;
-            elem628 = input.readString();
-            this.pendingRestart.push(elem628);
+          const _rtmp3641 = input.readListBegin();
+          const _size640 = _rtmp3641.size || 0;
+          for (let _i642 = 0; _i642 < _size640; ++_i642) {
+            let elem643 = null;
+            elem643 = input.readString();
+            this.pendingRestart.push(elem643);
           }
           input.readListEnd();
         } else {
@@ -20318,12 +20549,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 15:
         if (ftype == Thrift.Type.LIST) {
           this.voters = [];
-          const _rtmp3630 = input.readListBegin();
-          const _size629 = _rtmp3630.size || 0;
-          for (let _i631 = 0; _i631 < _size629; ++_i631) {
-            let elem632 = null;
-            elem632 = input.readI64();
-            this.voters.push(elem632);
+          const _rtmp3645 = input.readListBegin();
+          const _size644 = _rtmp3645.size || 0;
+          for (let _i646 = 0; _i646 < _size644; ++_i646) {
+            let elem647 = null;
+            elem647 = input.readI64();
+            this.voters.push(elem647);
           }
           input.readListEnd();
         } else {
@@ -20348,12 +20579,12 @@ const PostgresState = module.exports.PostgresState = class {
         case 18:
         if (ftype == Thrift.Type.LIST) {
           this.setAside = [];
-          const _rtmp3634 = input.readListBegin();
-          const _size633 = _rtmp3634.size || 0;
-          for (let _i635 = 0; _i635 < _size633; ++_i635) {
-            let elem636 = null;
-            elem636 = input.readString();
-            this.setAside.push(elem636);
+          const _rtmp3649 = input.readListBegin();
+          const _size648 = _rtmp3649.size || 0;
+          for (let _i650 = 0; _i650 < _size648; ++_i650) {
+            let elem651 = null;
+            elem651 = input.readString();
+            this.setAside.push(elem651);
           }
           input.readListEnd();
         } else {
@@ -20455,10 +20686,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter637 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter637)) {
-          iter637 = this.pendingRestart[iter637];
-          output.writeString(iter637);
+      for (let iter652 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter652)) {
+          iter652 = this.pendingRestart[iter652];
+          output.writeString(iter652);
         }
       }
       output.writeListEnd();
@@ -20472,10 +20703,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.voters !== null && this.voters !== undefined) {
       output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
       output.writeListBegin(Thrift.Type.I64, this.voters.length);
-      for (let iter638 in this.voters) {
-        if (this.voters.hasOwnProperty(iter638)) {
-          iter638 = this.voters[iter638];
-          output.writeI64(iter638);
+      for (let iter653 in this.voters) {
+        if (this.voters.hasOwnProperty(iter653)) {
+          iter653 = this.voters[iter653];
+          output.writeI64(iter653);
         }
       }
       output.writeListEnd();
@@ -20494,10 +20725,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.setAside !== null && this.setAside !== undefined) {
       output.writeFieldBegin('setAside', Thrift.Type.LIST, 18);
       output.writeListBegin(Thrift.Type.STRING, this.setAside.length);
-      for (let iter639 in this.setAside) {
-        if (this.setAside.hasOwnProperty(iter639)) {
-          iter639 = this.setAside[iter639];
-          output.writeString(iter639);
+      for (let iter654 in this.setAside) {
+        if (this.setAside.hasOwnProperty(iter654)) {
+          iter654 = this.setAside[iter654];
+          output.writeString(iter654);
         }
       }
       output.writeListEnd();
@@ -20673,13 +20904,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3641 = input.readListBegin();
-          const _size640 = _rtmp3641.size || 0;
-          for (let _i642 = 0; _i642 < _size640; ++_i642) {
-            let elem643 = null;
-            elem643 = new ttypes.GroupMember();
-            elem643.read(input);
-            this.members.push(elem643);
+          const _rtmp3656 = input.readListBegin();
+          const _size655 = _rtmp3656.size || 0;
+          for (let _i657 = 0; _i657 < _size655; ++_i657) {
+            let elem658 = null;
+            elem658 = new ttypes.GroupMember();
+            elem658.read(input);
+            this.members.push(elem658);
           }
           input.readListEnd();
         } else {
@@ -20736,10 +20967,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter644 in this.members) {
-        if (this.members.hasOwnProperty(iter644)) {
-          iter644 = this.members[iter644];
-          iter644.write(output);
+      for (let iter659 in this.members) {
+        if (this.members.hasOwnProperty(iter659)) {
+          iter659 = this.members[iter659];
+          iter659.write(output);
         }
       }
       output.writeListEnd();
@@ -20902,12 +21133,12 @@ const GroupLineage = module.exports.GroupLineage = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3646 = input.readListBegin();
-          const _size645 = _rtmp3646.size || 0;
-          for (let _i647 = 0; _i647 < _size645; ++_i647) {
-            let elem648 = null;
-            elem648 = input.readString();
-            this.ancestors.push(elem648);
+          const _rtmp3661 = input.readListBegin();
+          const _size660 = _rtmp3661.size || 0;
+          for (let _i662 = 0; _i662 < _size660; ++_i662) {
+            let elem663 = null;
+            elem663 = input.readString();
+            this.ancestors.push(elem663);
           }
           input.readListEnd();
         } else {
@@ -20938,10 +21169,10 @@ const GroupLineage = module.exports.GroupLineage = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter649 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter649)) {
-          iter649 = this.ancestors[iter649];
-          output.writeString(iter649);
+      for (let iter664 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter664)) {
+          iter664 = this.ancestors[iter664];
+          output.writeString(iter664);
         }
       }
       output.writeListEnd();
@@ -21100,13 +21331,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3651 = input.readListBegin();
-          const _size650 = _rtmp3651.size || 0;
-          for (let _i652 = 0; _i652 < _size650; ++_i652) {
-            let elem653 = null;
-            elem653 = new ttypes.GroupMember();
-            elem653.read(input);
-            this.members.push(elem653);
+          const _rtmp3666 = input.readListBegin();
+          const _size665 = _rtmp3666.size || 0;
+          for (let _i667 = 0; _i667 < _size665; ++_i667) {
+            let elem668 = null;
+            elem668 = new ttypes.GroupMember();
+            elem668.read(input);
+            this.members.push(elem668);
           }
           input.readListEnd();
         } else {
@@ -21123,13 +21354,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3655 = input.readListBegin();
-          const _size654 = _rtmp3655.size || 0;
-          for (let _i656 = 0; _i656 < _size654; ++_i656) {
-            let elem657 = null;
-            elem657 = new ttypes.MemberProgress();
-            elem657.read(input);
-            this.progress.push(elem657);
+          const _rtmp3670 = input.readListBegin();
+          const _size669 = _rtmp3670.size || 0;
+          for (let _i671 = 0; _i671 < _size669; ++_i671) {
+            let elem672 = null;
+            elem672 = new ttypes.MemberProgress();
+            elem672.read(input);
+            this.progress.push(elem672);
           }
           input.readListEnd();
         } else {
@@ -21175,12 +21406,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3659 = input.readListBegin();
-          const _size658 = _rtmp3659.size || 0;
-          for (let _i660 = 0; _i660 < _size658; ++_i660) {
-            let elem661 = null;
-            elem661 = input.readString();
-            this.copying.push(elem661);
+          const _rtmp3674 = input.readListBegin();
+          const _size673 = _rtmp3674.size || 0;
+          for (let _i675 = 0; _i675 < _size673; ++_i675) {
+            let elem676 = null;
+            elem676 = input.readString();
+            this.copying.push(elem676);
           }
           input.readListEnd();
         } else {
@@ -21249,12 +21480,12 @@ const GroupState = module.exports.GroupState = class {
         case 22:
         if (ftype == Thrift.Type.LIST) {
           this.revoked = [];
-          const _rtmp3663 = input.readListBegin();
-          const _size662 = _rtmp3663.size || 0;
-          for (let _i664 = 0; _i664 < _size662; ++_i664) {
-            let elem665 = null;
-            elem665 = input.readI64();
-            this.revoked.push(elem665);
+          const _rtmp3678 = input.readListBegin();
+          const _size677 = _rtmp3678.size || 0;
+          for (let _i679 = 0; _i679 < _size677; ++_i679) {
+            let elem680 = null;
+            elem680 = input.readI64();
+            this.revoked.push(elem680);
           }
           input.readListEnd();
         } else {
@@ -21264,12 +21495,12 @@ const GroupState = module.exports.GroupState = class {
         case 23:
         if (ftype == Thrift.Type.LIST) {
           this.missingServices = [];
-          const _rtmp3667 = input.readListBegin();
-          const _size666 = _rtmp3667.size || 0;
-          for (let _i668 = 0; _i668 < _size666; ++_i668) {
-            let elem669 = null;
-            elem669 = input.readString();
-            this.missingServices.push(elem669);
+          const _rtmp3682 = input.readListBegin();
+          const _size681 = _rtmp3682.size || 0;
+          for (let _i683 = 0; _i683 < _size681; ++_i683) {
+            let elem684 = null;
+            elem684 = input.readString();
+            this.missingServices.push(elem684);
           }
           input.readListEnd();
         } else {
@@ -21310,10 +21541,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter670 in this.members) {
-        if (this.members.hasOwnProperty(iter670)) {
-          iter670 = this.members[iter670];
-          iter670.write(output);
+      for (let iter685 in this.members) {
+        if (this.members.hasOwnProperty(iter685)) {
+          iter685 = this.members[iter685];
+          iter685.write(output);
         }
       }
       output.writeListEnd();
@@ -21327,10 +21558,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter671 in this.progress) {
-        if (this.progress.hasOwnProperty(iter671)) {
-          iter671 = this.progress[iter671];
-          iter671.write(output);
+      for (let iter686 in this.progress) {
+        if (this.progress.hasOwnProperty(iter686)) {
+          iter686 = this.progress[iter686];
+          iter686.write(output);
         }
       }
       output.writeListEnd();
@@ -21364,10 +21595,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter672 in this.copying) {
-        if (this.copying.hasOwnProperty(iter672)) {
-          iter672 = this.copying[iter672];
-          output.writeString(iter672);
+      for (let iter687 in this.copying) {
+        if (this.copying.hasOwnProperty(iter687)) {
+          iter687 = this.copying[iter687];
+          output.writeString(iter687);
         }
       }
       output.writeListEnd();
@@ -21416,10 +21647,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.revoked !== null && this.revoked !== undefined) {
       output.writeFieldBegin('revoked', Thrift.Type.LIST, 22);
       output.writeListBegin(Thrift.Type.I64, this.revoked.length);
-      for (let iter673 in this.revoked) {
-        if (this.revoked.hasOwnProperty(iter673)) {
-          iter673 = this.revoked[iter673];
-          output.writeI64(iter673);
+      for (let iter688 in this.revoked) {
+        if (this.revoked.hasOwnProperty(iter688)) {
+          iter688 = this.revoked[iter688];
+          output.writeI64(iter688);
         }
       }
       output.writeListEnd();
@@ -21428,10 +21659,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.missingServices !== null && this.missingServices !== undefined) {
       output.writeFieldBegin('missingServices', Thrift.Type.LIST, 23);
       output.writeListBegin(Thrift.Type.STRING, this.missingServices.length);
-      for (let iter674 in this.missingServices) {
-        if (this.missingServices.hasOwnProperty(iter674)) {
-          iter674 = this.missingServices[iter674];
-          output.writeString(iter674);
+      for (let iter689 in this.missingServices) {
+        if (this.missingServices.hasOwnProperty(iter689)) {
+          iter689 = this.missingServices[iter689];
+          output.writeString(iter689);
         }
       }
       output.writeListEnd();
@@ -21511,13 +21742,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3676 = input.readListBegin();
-          const _size675 = _rtmp3676.size || 0;
-          for (let _i677 = 0; _i677 < _size675; ++_i677) {
-            let elem678 = null;
-            elem678 = new ttypes.GroupMember();
-            elem678.read(input);
-            this.members.push(elem678);
+          const _rtmp3691 = input.readListBegin();
+          const _size690 = _rtmp3691.size || 0;
+          for (let _i692 = 0; _i692 < _size690; ++_i692) {
+            let elem693 = null;
+            elem693 = new ttypes.GroupMember();
+            elem693.read(input);
+            this.members.push(elem693);
           }
           input.readListEnd();
         } else {
@@ -21560,10 +21791,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter679 in this.members) {
-        if (this.members.hasOwnProperty(iter679)) {
-          iter679 = this.members[iter679];
-          iter679.write(output);
+      for (let iter694 in this.members) {
+        if (this.members.hasOwnProperty(iter694)) {
+          iter694 = this.members[iter694];
+          iter694.write(output);
         }
       }
       output.writeListEnd();
@@ -21605,13 +21836,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3681 = input.readListBegin();
-          const _size680 = _rtmp3681.size || 0;
-          for (let _i682 = 0; _i682 < _size680; ++_i682) {
-            let elem683 = null;
-            elem683 = new ttypes.GroupMember();
-            elem683.read(input);
-            this.members.push(elem683);
+          const _rtmp3696 = input.readListBegin();
+          const _size695 = _rtmp3696.size || 0;
+          for (let _i697 = 0; _i697 < _size695; ++_i697) {
+            let elem698 = null;
+            elem698 = new ttypes.GroupMember();
+            elem698.read(input);
+            this.members.push(elem698);
           }
           input.readListEnd();
         } else {
@@ -21635,10 +21866,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter684 in this.members) {
-        if (this.members.hasOwnProperty(iter684)) {
-          iter684 = this.members[iter684];
-          iter684.write(output);
+      for (let iter699 in this.members) {
+        if (this.members.hasOwnProperty(iter699)) {
+          iter699 = this.members[iter699];
+          iter699.write(output);
         }
       }
       output.writeListEnd();
@@ -22046,13 +22277,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3686 = input.readListBegin();
-          const _size685 = _rtmp3686.size || 0;
-          for (let _i687 = 0; _i687 < _size685; ++_i687) {
-            let elem688 = null;
-            elem688 = new ttypes.MemberAddress();
-            elem688.read(input);
-            this.addresses.push(elem688);
+          const _rtmp3701 = input.readListBegin();
+          const _size700 = _rtmp3701.size || 0;
+          for (let _i702 = 0; _i702 < _size700; ++_i702) {
+            let elem703 = null;
+            elem703 = new ttypes.MemberAddress();
+            elem703.read(input);
+            this.addresses.push(elem703);
           }
           input.readListEnd();
         } else {
@@ -22062,12 +22293,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3690 = input.readListBegin();
-          const _size689 = _rtmp3690.size || 0;
-          for (let _i691 = 0; _i691 < _size689; ++_i691) {
-            let elem692 = null;
-            elem692 = input.readI64();
-            this.unreachable.push(elem692);
+          const _rtmp3705 = input.readListBegin();
+          const _size704 = _rtmp3705.size || 0;
+          for (let _i706 = 0; _i706 < _size704; ++_i706) {
+            let elem707 = null;
+            elem707 = input.readI64();
+            this.unreachable.push(elem707);
           }
           input.readListEnd();
         } else {
@@ -22098,12 +22329,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.services = [];
-          const _rtmp3694 = input.readListBegin();
-          const _size693 = _rtmp3694.size || 0;
-          for (let _i695 = 0; _i695 < _size693; ++_i695) {
-            let elem696 = null;
-            elem696 = input.readString();
-            this.services.push(elem696);
+          const _rtmp3709 = input.readListBegin();
+          const _size708 = _rtmp3709.size || 0;
+          for (let _i710 = 0; _i710 < _size708; ++_i710) {
+            let elem711 = null;
+            elem711 = input.readString();
+            this.services.push(elem711);
           }
           input.readListEnd();
         } else {
@@ -22129,10 +22360,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter697 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter697)) {
-          iter697 = this.addresses[iter697];
-          iter697.write(output);
+      for (let iter712 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter712)) {
+          iter712 = this.addresses[iter712];
+          iter712.write(output);
         }
       }
       output.writeListEnd();
@@ -22141,10 +22372,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter698 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter698)) {
-          iter698 = this.unreachable[iter698];
-          output.writeI64(iter698);
+      for (let iter713 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter713)) {
+          iter713 = this.unreachable[iter713];
+          output.writeI64(iter713);
         }
       }
       output.writeListEnd();
@@ -22168,10 +22399,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.services !== null && this.services !== undefined) {
       output.writeFieldBegin('services', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.services.length);
-      for (let iter699 in this.services) {
-        if (this.services.hasOwnProperty(iter699)) {
-          iter699 = this.services[iter699];
-          output.writeString(iter699);
+      for (let iter714 in this.services) {
+        if (this.services.hasOwnProperty(iter714)) {
+          iter714 = this.services[iter714];
+          output.writeString(iter714);
         }
       }
       output.writeListEnd();
@@ -22281,12 +22512,12 @@ const TellRequest = module.exports.TellRequest = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.ancestors = [];
-          const _rtmp3701 = input.readListBegin();
-          const _size700 = _rtmp3701.size || 0;
-          for (let _i702 = 0; _i702 < _size700; ++_i702) {
-            let elem703 = null;
-            elem703 = input.readString();
-            this.ancestors.push(elem703);
+          const _rtmp3716 = input.readListBegin();
+          const _size715 = _rtmp3716.size || 0;
+          for (let _i717 = 0; _i717 < _size715; ++_i717) {
+            let elem718 = null;
+            elem718 = input.readString();
+            this.ancestors.push(elem718);
           }
           input.readListEnd();
         } else {
@@ -22337,10 +22568,10 @@ const TellRequest = module.exports.TellRequest = class {
     if (this.ancestors !== null && this.ancestors !== undefined) {
       output.writeFieldBegin('ancestors', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.ancestors.length);
-      for (let iter704 in this.ancestors) {
-        if (this.ancestors.hasOwnProperty(iter704)) {
-          iter704 = this.ancestors[iter704];
-          output.writeString(iter704);
+      for (let iter719 in this.ancestors) {
+        if (this.ancestors.hasOwnProperty(iter719)) {
+          iter719 = this.ancestors[iter719];
+          output.writeString(iter719);
         }
       }
       output.writeListEnd();
@@ -22505,13 +22736,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3706 = input.readListBegin();
-          const _size705 = _rtmp3706.size || 0;
-          for (let _i707 = 0; _i707 < _size705; ++_i707) {
-            let elem708 = null;
-            elem708 = new ttypes.GroupMember();
-            elem708.read(input);
-            this.members.push(elem708);
+          const _rtmp3721 = input.readListBegin();
+          const _size720 = _rtmp3721.size || 0;
+          for (let _i722 = 0; _i722 < _size720; ++_i722) {
+            let elem723 = null;
+            elem723 = new ttypes.GroupMember();
+            elem723.read(input);
+            this.members.push(elem723);
           }
           input.readListEnd();
         } else {
@@ -22554,10 +22785,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter709 in this.members) {
-        if (this.members.hasOwnProperty(iter709)) {
-          iter709 = this.members[iter709];
-          iter709.write(output);
+      for (let iter724 in this.members) {
+        if (this.members.hasOwnProperty(iter724)) {
+          iter724 = this.members[iter724];
+          iter724.write(output);
         }
       }
       output.writeListEnd();
@@ -23404,13 +23635,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3711 = input.readListBegin();
-          const _size710 = _rtmp3711.size || 0;
-          for (let _i712 = 0; _i712 < _size710; ++_i712) {
-            let elem713 = null;
-            elem713 = new ttypes.SqlColumn();
-            elem713.read(input);
-            this.columns.push(elem713);
+          const _rtmp3726 = input.readListBegin();
+          const _size725 = _rtmp3726.size || 0;
+          for (let _i727 = 0; _i727 < _size725; ++_i727) {
+            let elem728 = null;
+            elem728 = new ttypes.SqlColumn();
+            elem728.read(input);
+            this.columns.push(elem728);
           }
           input.readListEnd();
         } else {
@@ -23420,21 +23651,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3715 = input.readListBegin();
-          const _size714 = _rtmp3715.size || 0;
-          for (let _i716 = 0; _i716 < _size714; ++_i716) {
-            let elem717 = null;
-            elem717 = [];
-            const _rtmp3719 = input.readListBegin();
-            const _size718 = _rtmp3719.size || 0;
-            for (let _i720 = 0; _i720 < _size718; ++_i720) {
-              let elem721 = null;
-              elem721 = new ttypes.SqlValue();
-              elem721.read(input);
-              elem717.push(elem721);
+          const _rtmp3730 = input.readListBegin();
+          const _size729 = _rtmp3730.size || 0;
+          for (let _i731 = 0; _i731 < _size729; ++_i731) {
+            let elem732 = null;
+            elem732 = [];
+            const _rtmp3734 = input.readListBegin();
+            const _size733 = _rtmp3734.size || 0;
+            for (let _i735 = 0; _i735 < _size733; ++_i735) {
+              let elem736 = null;
+              elem736 = new ttypes.SqlValue();
+              elem736.read(input);
+              elem732.push(elem736);
             }
             input.readListEnd();
-            this.rows.push(elem717);
+            this.rows.push(elem732);
           }
           input.readListEnd();
         } else {
@@ -23485,10 +23716,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter722 in this.columns) {
-        if (this.columns.hasOwnProperty(iter722)) {
-          iter722 = this.columns[iter722];
-          iter722.write(output);
+      for (let iter737 in this.columns) {
+        if (this.columns.hasOwnProperty(iter737)) {
+          iter737 = this.columns[iter737];
+          iter737.write(output);
         }
       }
       output.writeListEnd();
@@ -23497,14 +23728,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter723 in this.rows) {
-        if (this.rows.hasOwnProperty(iter723)) {
-          iter723 = this.rows[iter723];
-          output.writeListBegin(Thrift.Type.STRUCT, iter723.length);
-          for (let iter724 in iter723) {
-            if (iter723.hasOwnProperty(iter724)) {
-              iter724 = iter723[iter724];
-              iter724.write(output);
+      for (let iter738 in this.rows) {
+        if (this.rows.hasOwnProperty(iter738)) {
+          iter738 = this.rows[iter738];
+          output.writeListBegin(Thrift.Type.STRUCT, iter738.length);
+          for (let iter739 in iter738) {
+            if (iter738.hasOwnProperty(iter739)) {
+              iter739 = iter738[iter739];
+              iter739.write(output);
             }
           }
           output.writeListEnd();
@@ -23667,13 +23898,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3726 = input.readListBegin();
-          const _size725 = _rtmp3726.size || 0;
-          for (let _i727 = 0; _i727 < _size725; ++_i727) {
-            let elem728 = null;
-            elem728 = new ttypes.SqlParameter();
-            elem728.read(input);
-            this.parameters.push(elem728);
+          const _rtmp3741 = input.readListBegin();
+          const _size740 = _rtmp3741.size || 0;
+          for (let _i742 = 0; _i742 < _size740; ++_i742) {
+            let elem743 = null;
+            elem743 = new ttypes.SqlParameter();
+            elem743.read(input);
+            this.parameters.push(elem743);
           }
           input.readListEnd();
         } else {
@@ -23808,10 +24039,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter729 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter729)) {
-          iter729 = this.parameters[iter729];
-          iter729.write(output);
+      for (let iter744 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter744)) {
+          iter744 = this.parameters[iter744];
+          iter744.write(output);
         }
       }
       output.writeListEnd();
@@ -24382,13 +24613,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3731 = input.readListBegin();
-          const _size730 = _rtmp3731.size || 0;
-          for (let _i732 = 0; _i732 < _size730; ++_i732) {
-            let elem733 = null;
-            elem733 = new ttypes.SqlDatabaseState();
-            elem733.read(input);
-            this.databases.push(elem733);
+          const _rtmp3746 = input.readListBegin();
+          const _size745 = _rtmp3746.size || 0;
+          for (let _i747 = 0; _i747 < _size745; ++_i747) {
+            let elem748 = null;
+            elem748 = new ttypes.SqlDatabaseState();
+            elem748.read(input);
+            this.databases.push(elem748);
           }
           input.readListEnd();
         } else {
@@ -24412,10 +24643,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter734 in this.databases) {
-        if (this.databases.hasOwnProperty(iter734)) {
-          iter734 = this.databases[iter734];
-          iter734.write(output);
+      for (let iter749 in this.databases) {
+        if (this.databases.hasOwnProperty(iter749)) {
+          iter749 = this.databases[iter749];
+          iter749.write(output);
         }
       }
       output.writeListEnd();

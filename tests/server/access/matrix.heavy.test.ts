@@ -78,6 +78,7 @@ const ROWS = {
   checkAttachments: { admits: 'admin' },
   recordBackup: { admits: 'carrier' },
   fleet: { admits: `${ANY_USER} member nonMember` },
+  remains: { admits: 'admin' },
   inspect: { admits: 'admin' },
   nextInspection: { admits: PEERS, with: (_, { caller }) => ({ from: caller }) },
   holds: { admits: ANY_USER },

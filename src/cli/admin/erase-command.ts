@@ -1,0 +1,57 @@
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { BaristaError } from '../../base/errors.js';
+import { addCommand, onAction, type Run } from '../kv/client-command.js';
+import { handledBy } from '../kv/client-request.js';
+import { duration } from '../option-values.js';
+
+const HELP = `
+Lists the keys, and asks. Then it deletes them, dismisses their conflicts, waits
+for compaction, removes their attachments, and rewrites the files of each
+replica that it can reach. That takes two retry windows: 20 minutes by default.
+After an interruption, run it again. Progress goes to standard error. Prints:
+  erased ID    a replica whose files have no value of the keys
+  remains ID   a member that was not verified; standard error says what to do
+
+Devices, backups and a hub need further steps: see docs/operate/erasure.md.
+
+Exit status:
+  0  every member was verified
+  1  a member remains, or the answer was no
+  2  invalid option
+
+Examples:
+  barista erase customer/17 scan/17 --at 127.0.0.1:7070
+  barista erase --prefix customer/17/ --yes --at 127.0.0.1:7070`;
+
+export function addEraseCommand(program: Command, run: Run): void {
+  const command = addCommand(program, 'erase', 'each', [10_000, '10s'])
+    .summary('remove keys from the files of all replicas')
+    .description('Deletes keys, and removes all their values from the files of every replica.')
+    .argument('[KEY...]', 'the keys')
+    .option('--prefix <prefix>', 'erase all keys with this prefix', onlyPrefix)
+    .option('--yes', 'do not ask for confirmation')
+    .addOption(
+      new Option('--replication-timeout <duration>', 'how long to wait for an absent member')
+        .argParser(duration)
+        .default(60_000, '1m'),
+    )
+    .addHelpText('after', HELP);
+
+  onAction<[readonly string[]]>(command, 'each', run, ([keys], { prefix, yes, replicationTimeout }) => {
+    if (keys.length > 0 === (prefix !== undefined))
+      throw new BaristaError('ERR_OPTION', 'erase takes either keys or --prefix');
+    return handledBy(async () => (await import('./erase-run.js')).handleErase, {
+      kind: 'erase',
+      keys: [...new Set(keys)],
+      prefix: (prefix as string | undefined) ?? null,
+      isConfirmed: yes === true,
+      replicationTimeoutMs: replicationTimeout as number,
+    });
+  });
+}
+
+function onlyPrefix(text: string, before: string | undefined): string {
+  if (text === '') throw new InvalidArgumentError('An empty prefix would erase all keys.');
+  if (before !== undefined) throw new InvalidArgumentError('Only one prefix can be erased at a time.');
+  return text;
+}

@@ -1,0 +1,115 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { replicaIdOf } from '../../base/ids.js';
+import { quoted } from '../../base/printable.js';
+import { AWAITS_SNAPSHOT } from '../../base/snapshot-notice.js';
+import { CATCHING_UP } from '../../kv/core/messages/admin.js';
+import { monotonicMs } from '../../net/system.js';
+import type { ErasingReplica } from './erasing-replica.js';
+
+/** How long compaction may take beyond two retry windows and the replication timeout. */
+const SLACK_MS = 120_000;
+const POLL_MS_MIN = 500;
+const POLL_MS_MAX = 20_000;
+
+/** Takes the reachable replicas through an erasure. One that fails a step is left out of the later ones. */
+export class Erasure {
+  /** The replicas that have passed every step so far, and the errors of the others, by ID. */
+  readonly replicas: Map<string, ErasingReplica>;
+  readonly failures = new Map<string, BaristaError>();
+  readonly #say: (line: string) => void;
+
+  constructor(replicas: Map<string, ErasingReplica>, say: (line: string) => void) {
+    this.replicas = replicas;
+    this.#say = say;
+  }
+
+  /** The selected keys of which any replica has something. Changes nothing. */
+  async keys(): Promise<ReadonlySet<string>> {
+    const keys = new Set<string>();
+    await this.#atEach(async (replica) => {
+      const { present, deleted } = await replica.find();
+      for (const key of [...present, ...deleted]) keys.add(key);
+    });
+    return keys;
+  }
+
+  async run(confirmed: ReadonlySet<string>, retryWindowMs: number, replicationTimeoutMs: number): Promise<void> {
+    let deletedAt = 0;
+    await this.#atEach(async (replica, id) => {
+      const count = await replica.delete(confirmed);
+      if (count > 0) this.#say(`${id}: keys deleted: ${count}`);
+      deletedAt = Math.max(deletedAt, (await replica.status()).seen.highestTime());
+    });
+
+    // A replica that was purged before its peers have compacted could still receive a value from their logs.
+    await this.#awaitCompaction(confirmed, deletedAt, retryWindowMs, replicationTimeoutMs);
+    await this.#atEach(async (replica, id) => {
+      this.#say(`${id}: rewriting its files`);
+      await replica.purge();
+    });
+
+    await this.#atEach(async (replica) => {
+      const { present, deleted } = await replica.find();
+      const key = present[0] ?? deleted[0];
+      if (key === undefined) return;
+      const advice = 'Stop the program or the device that writes it.';
+      throw new BaristaError('ERR_BEHIND', `the key ${quoted(key)} was written during the erasure`, { advice });
+    });
+  }
+
+  async #awaitCompaction(
+    confirmed: ReadonlySet<string>,
+    deletedAt: number,
+    retryWindowMs: number,
+    replicationTimeoutMs: number,
+  ): Promise<void> {
+    const began = monotonicMs();
+    // Dismissals are writes too, and so restart the wait.
+    let writtenAt = began;
+    for (;;) {
+      const waiting: string[] = [];
+      await this.#atEach(async (replica, id) => {
+        await replica.compact();
+        const { deleted } = await replica.find();
+        const left = new Set(deleted.filter((key) => confirmed.has(key)));
+        const { stable, waitsFor, unmet, notices = [] } = await replica.status();
+        const isReceiving = notices.some(
+          (notice) => notice.startsWith(CATCHING_UP) || notice.includes(AWAITS_SNAPSHOT),
+        );
+        if (left.size === 0 && !isReceiving) return;
+
+        const count = await replica.dismiss(left);
+        if (count > 0) {
+          this.#say(`${id}: conflicts dismissed: ${count}`);
+          writtenAt = Math.min(monotonicMs(), began + 2 * retryWindowMs);
+        }
+
+        const absent = [...waitsFor.map(replicaIdOf), ...unmet].filter((member) => !this.replicas.has(member));
+        if (stable < deletedAt && absent.length > 0 && monotonicMs() > began + replicationTimeoutMs) {
+          const advice = 'Reconnect those members, or retire them if they are gone.';
+          throw new BaristaError('ERR_TIMEOUT', `it keeps the deleted values for ${absent.join(', ')}`, { advice });
+        }
+        if (monotonicMs() > writtenAt + 2 * retryWindowMs + replicationTimeoutMs + SLACK_MS) {
+          const advice = '`barista status` shows what it waits for.';
+          throw new BaristaError('ERR_TIMEOUT', 'it has not compacted the deleted values', { advice });
+        }
+        waiting.push(id);
+      });
+      if (waiting.length === 0) return;
+
+      const seconds = Math.ceil((writtenAt + 2 * retryWindowMs - monotonicMs()) / 1_000);
+      this.#say(`waiting for compaction at ${waiting.join(', ')}${seconds > 0 ? `: up to about ${seconds} s` : ''}`);
+      await sleep(Math.max(POLL_MS_MIN, Math.min(retryWindowMs, replicationTimeoutMs, POLL_MS_MAX)));
+    }
+  }
+
+  async #atEach(step: (replica: ErasingReplica, id: string) => Promise<void>): Promise<void> {
+    for (const [id, replica] of this.replicas) {
+      await step(replica, id).catch((thrown: unknown) => {
+        this.replicas.delete(id);
+        this.failures.set(id, toBaristaError(thrown));
+      });
+    }
+  }
+}

@@ -1,0 +1,79 @@
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { compareKeys } from '../../base/ids.js';
+import { ARCHIVE_KEYS } from '../../base/limits.js';
+import { fail, succeed } from '../../base/outcome.js';
+import { isReservedKey } from '../../base/reserved-keys.js';
+import { Archive, TOMBSTONES } from '../../kv/core/bases/archive.js';
+import { unfold } from '../../kv/core/keys/trail.js';
+import { firstItems } from '../../kv/core/model/sequences.js';
+import { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { Write } from '../../kv/core/model/write.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { dismissed } from '../../kv/machine/kv-conflicts.js';
+import { REMAINS_KEYS_MAX, type Remains, type RemainsReply, type RemainsRequest } from '../../rpc/remains.js';
+import type { Store } from './store.js';
+
+/** Answers `barista erase` from the storage. Reads would miss expired values, and the removed members of an empty set. */
+export function servedRemains(store: Store): Remains {
+  return (request, done, principal) => {
+    const refusal = store.control?.refusalOfRemains(principal) ?? null;
+    if (refusal !== null) return done(fail(refusal));
+    remainsIn(store, request).then(
+      (reply) => done(succeed(reply)),
+      (thrown: unknown) => done(fail(toBaristaError(thrown, 'ERR_STORAGE'))),
+    );
+  };
+}
+
+async function remainsIn(store: Store, { keys, prefix, after, removesContent }: RemainsRequest): Promise<RemainsReply> {
+  if (keys.length > REMAINS_KEYS_MAX)
+    throw new BaristaError('ERR_PROTOCOL', `a request can name at most ${REMAINS_KEYS_MAX} keys`);
+
+  const contested = new Set(store.driver.retainedConflicts().map(({ key }) => key));
+  const page = prefix === null ? [] : pageUnder(store, prefix, after, contested);
+  const examined = [...keys, ...page].filter((key) => !isReservedKey(key) && !key.startsWith(ARCHIVE_KEYS));
+  const found = { present: [] as string[], deleted: [] as string[], gone: [] as string[] };
+  for (const key of examined) {
+    const stage = stageOf(store, key);
+    found[stage === 'gone' && contested.has(key) ? 'deleted' : stage].push(key);
+  }
+
+  const { present, deleted, gone } = found;
+  if (removesContent) await store.attachments.store.releaseKeys(gone, (key) => stageOf(store, key) === 'gone');
+  return { present, deleted, upTo: page[REMAINS_KEYS_MAX - 1] ?? null };
+}
+
+/** The next keys of a prefix that have a write, a tombstone or a conflict. The first page begins with the prefix itself. */
+function pageUnder(
+  { data, machine }: Store,
+  prefix: string,
+  after: string | null,
+  contested: ReadonlySet<string>,
+): readonly string[] {
+  const archive = new Archive(data.storage, machine, {}, new VersionVector());
+  const stored = [archive.keys(after ?? prefix), archive.deleted(after ?? prefix)].flatMap((keys) =>
+    firstItems(keys, REMAINS_KEYS_MAX),
+  );
+  return [...new Set([prefix, ...stored, ...contested])]
+    .filter((key) => key.startsWith(prefix) && (after === null || compareKeys(key, after) > 0))
+    .sort(compareKeys)
+    .slice(0, REMAINS_KEYS_MAX);
+}
+
+function stageOf({ data: { storage }, driver }: Store, key: string): 'present' | 'deleted' | 'gone' {
+  const { rules } = driver.feeds.core;
+  const base = storage.base(key) ?? storage.base(TOMBSTONES + key);
+  const { floor, writes: trail } = unfold(base && { ...base, key }, rules);
+  const writes = [...(floor === null ? [] : [floor]), ...trail];
+  const logged = storage.history(key);
+  if (logged.length === 0) return writes.some(hasValue) ? 'present' : 'gone';
+
+  // A write that has arrived late is in the log, although it may precede the base.
+  const all = [...writes, ...logged].sort(rules.order);
+  const last = all.findLastIndex(({ operation, overruled }) => operation.kind === 'delete' && overruled !== true);
+  return all.slice(last + 1).some(hasValue) ? 'present' : 'deleted';
+}
+
+function hasValue({ operation, valueDropped }: Write<KvOperation>): boolean {
+  return operation.kind !== 'delete' && valueDropped !== true && dismissed(operation) === null;
+}

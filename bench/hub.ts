@@ -1,51 +1,27 @@
-import { type ChildProcess, spawn } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
 import pg from 'pg';
-import { WebSocket } from 'ws';
 import { findInstallation } from '../src/group/postgres/server/installation.js';
 import { addSite } from '../src/hub/admin.js';
-import { type Row as HubRow, newPageId } from '../src/hub/engine.js';
+import type { Row as HubRow } from '../src/hub/engine.js';
 import { arrayOf, TEXT } from '../src/hub/engines/postgres-columns.js';
 import { openEngine } from '../src/hub/open-engine.js';
-import { decodeMessage, encodeMessage, SITE_HEADER, SUBPROTOCOL } from '../src/hub/protocol.js';
+import { chunksOf, cpuOf, prepareSending, type Site, saleOf, startWorker, type Worker } from './hub-sites.js';
 import { median, printRows, type Row, rateRow, report, seconds } from './measure.js';
 import { IS_SHORT, startPlain } from './postgres-peers.js';
-import { killed, minded } from './scratch.js';
+import { killed } from './scratch.js';
 
 /*
  * Simulated sites send new rows through real workers to PostgreSQL. The baseline inserts the same rows in bulk. Both
  * encode their messages before the clock starts.
  */
 
-const CLI = fileURLToPath(new URL('../src/bin/main.cjs', import.meta.url));
 const [ROWS, ROUNDS] = [50_000, IS_SHORT ? 1 : 3];
 const SITES = [10, 100, 1_000];
 const PAGE_ROWS = 50;
 /** A site with three writes a second sends pages of this size. */
 const SMALL_PAGE_ROWS = 17;
 const [BULK_ROWS, BULK_CONNECTIONS] = [1_000, 4];
-/** About the size of the cursor of a site with three replicas. */
-const CURSOR = 'x'.repeat(650);
-const REPORT = { replica: 'till-1', backlog: 0, applied: [], problem: null };
-/** The part of a put's state that the rows of a till share. The whole state has 82 bytes. */
-const STATE = randomBytes(62);
 const BULK = `insert into hub.values (site, key, value, json, stamp, copy, changed)
   select site, key, value, value::jsonb, stamp, 1, 0 from unnest($1::text[], $2::text[], $3::text[], $4::text[]) as new (site, key, value, stamp)`;
-
-interface Site {
-  readonly name: string;
-  readonly token: string;
-  page: string;
-}
-
-interface Worker {
-  readonly child: ChildProcess;
-  readonly port: number;
-}
 
 /** The rate, and the CPU microseconds for each row. */
 interface Round {
@@ -58,47 +34,6 @@ const { port, server } = await startPlain(await findInstallation(null), 'hub');
 const url = `postgres://postgres@127.0.0.1:${port}/postgres`;
 const engine = await openEngine(url);
 const pool = new pg.Pool({ connectionString: url, max: BULK_CONNECTIONS });
-
-/** A sale of 200 bytes, with its key and stamp. */
-function saleOf(i: number): HubRow {
-  const value = JSON.stringify({
-    item: `item-${i % 500}`,
-    count: 1 + (i % 3),
-    cents: 240 + i,
-    receipt: randomBytes(45).toString('hex'),
-  });
-  return {
-    key: `sale/${String(i).padStart(11, '0')}`,
-    value: Buffer.from(value),
-    stamp: `${3_682_850_000_000_000 + i}@till-1#1798266979000`,
-    expires: null,
-    state: Buffer.concat([randomBytes(20), STATE]),
-  };
-}
-
-function chunksOf<T>(items: readonly T[], size: number): (readonly T[])[] {
-  return Array.from({ length: Math.ceil(items.length / size) }, (_, i) => items.slice(i * size, (i + 1) * size));
-}
-
-/** The CPU seconds of a process and its children, including those that have exited; 0 without /proc. */
-function cpuOf(pid: number | undefined): number {
-  try {
-    const ticks = (readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1] ?? '').split(' ').slice(11, 15);
-    const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [];
-    return [...ticks.map((tick) => Number(tick) / 100), ...children.map((child) => cpuOf(Number(child)))].reduce(
-      (a, b) => a + b,
-    );
-  } catch {
-    return 0;
-  }
-}
-
-async function startWorker(): Promise<Worker> {
-  const words = [CLI, 'hub', 'serve', '--engine', url, '--port', '0'];
-  const child = minded(spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] }));
-  const [line] = await once(createInterface({ input: child.stdout }), 'line');
-  return { child, port: JSON.parse(line).port };
-}
 
 /** Runs `work` on an empty table, and checks that it has stored all rows. */
 async function measure(rows: number, workers: readonly Worker[], work: () => Promise<unknown>): Promise<Round> {
@@ -125,34 +60,7 @@ async function throughHub(
   pageRows: number,
   workers: readonly Worker[],
 ): Promise<Round> {
-  const senders: (() => Promise<void>)[] = [];
-  for (const [i, site] of sites.entries()) {
-    const headers = { [SITE_HEADER]: site.name, authorization: `Bearer ${site.token}` };
-    const socket = new WebSocket(`ws://127.0.0.1:${workers[i % workers.length]?.port}`, SUBPROTOCOL, { headers });
-    await once(socket, 'open');
-    const messages = chunksOf(sales, pageRows).map((rows) => {
-      const follows = site.page;
-      site.page = newPageId();
-      return encodeMessage(
-        {
-          call: 'commit',
-          follows,
-          position: { page: site.page, cursor: CURSOR, copy: 1, isWhole: true },
-          report: REPORT,
-        },
-        rows,
-      );
-    });
-    senders.push(async () => {
-      for (const message of messages) {
-        socket.send(message);
-        const answer = JSON.stringify(decodeMessage((await once(socket, 'message'))[0]).head);
-        if (answer !== '{"reply":{"isCommitted":true}}') throw new Error(`a page of ${site.name} got ${answer}`);
-      }
-      socket.terminate();
-    });
-  }
-  return measure(sites.length * sales.length, workers, () => Promise.all(senders.map((send) => send())));
+  return measure(sites.length * sales.length, workers, await prepareSending(sites, chunksOf(sales, pageRows), workers));
 }
 
 function inBulk(sites: readonly Site[], sales: readonly HubRow[]): Promise<Round> {
@@ -183,7 +91,7 @@ function cpuRow(measured: string, ours: readonly number[], name: string, theirs:
 await engine.init();
 // Each round empties the table, which would otherwise reset the sites.
 await pool.query('alter table hub.values disable trigger barista_truncated');
-const workers = [await startWorker(), await startWorker()];
+const workers = [await startWorker(url), await startWorker(url)];
 const allSites: Site[] = [];
 for (let i = 0; i < Math.max(...SITES); i++) {
   const name = `shop-${i}`;

@@ -25,6 +25,7 @@ const BENCHES = [
   'pgbench',
   'tpcc',
   'hub',
+  'hub-mix',
 ];
 
 /** Run only when named, because they take many minutes and gigabytes, or measure nothing. */

@@ -70,11 +70,10 @@ describe('a replica', () => {
       ...DENIED,
       message: expect.stringContaining('"plan"'),
     });
-    expect([await read(own, 'till/2'), await read(own, 'plan'), await read(own, 'till/3')]).toEqual([
-      'stolen',
-      'absent',
-      'absent',
-    ]);
+    // The transfer stops at the forbidden write, so the one before it is stored, but hidden.
+    for (const key of ['till/2', 'plan', 'till/3']) expect(await read(own, key)).toBe('absent');
+    const { entries } = await promised((done) => own.log({ after: null, writesMax: 100 }, 5_000, done));
+    expect(entries.map(({ key }) => key).filter((key) => /^(till|plan)/.test(key))).toEqual(['till/1', 'till/2']);
     // The next writes of the legitimate holder still count.
     await write(own, 'plan', put('ours'));
     expect(await read(own, 'plan')).toBe('ours');

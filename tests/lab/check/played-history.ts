@@ -237,7 +237,7 @@ class Player {
       received: replica.status.received.map(vectorOf),
       base: replica.status.base,
       stable: replica.status.stable,
-      log: Array.from(replica.log(null), loggedOf),
+      log: [...replica.log(null)].filter((write) => final || replica.seen().includes(write)).map(loggedOf),
       store: Array.from(replica.reader.entries(null, 0), ({ key, value }) => {
         const reply = replica.read({ key, needs: null }, 0);
         if (reply.kind !== 'found') throw new Error(`${key} is there and not there`);

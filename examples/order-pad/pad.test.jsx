@@ -67,9 +67,9 @@ test('the pad shows what is not sent, until the server is back', async () => {
 
 test('a waiter whose note has lost can restore it', async () => {
   cluster.partition(bo.device);
-  await bo.note(id, 'oat milk');
   await ana.note(id, 'no sugar');
-  await cluster.converge();
+  await cluster.advance(1_000);
+  await bo.note(id, 'oat milk');
   cluster.heal();
   await cluster.converge();
 

@@ -28,13 +28,17 @@ export class Shop {
   readonly authority: Issued = issue('shop', { kind: 'authority', name: 'shop authority' }, Date.now() + HOUR_MS, null);
   #version = 0;
 
+  readonly #issued = new Map();
+
   tls(kind: Holder['kind'], name: string) {
     const { certificate, key } = issue('shop', { kind, name }, Date.now() + HOUR_MS, this.authority);
-    return {
+    const tls = {
       cert: certificate.toString(),
       key: key.export({ type: 'pkcs8', format: 'pem' }).toString(),
       ca: this.ca,
     };
+    this.#issued.set([kind, name, this.ca].join(), tls);
+    return tls;
   }
 
   get ca(): string {
@@ -58,7 +62,9 @@ export class Shop {
 
   /** Connects to a replica as the holder of a certificate, with a token, or as nobody. */
   connect(replica: EmbeddedReplica, as: readonly [Holder['kind'], string] | { readonly token?: string }) {
-    const tls = 'length' in as ? this.tls(...as) : { ca: this.ca, ...as };
+    // A replica that meets a further key of an ID closes the connections of the earlier ones.
+    const tls =
+      'length' in as ? (this.#issued.get([...as, this.ca].join()) ?? this.tls(...as)) : { ca: this.ca, ...as };
     const connection = new ReplicaConnection({ address: replica.address as never, secure: secureDialer(tls) });
     onTestFinished(() => connection.close());
     return connection;

@@ -11,7 +11,7 @@ import { hasLargeValue } from './pruning.js';
 import { Spans } from './spans.js';
 
 /* The memory of an empty index, and of each origin and listed write in it, in bytes. */
-const INDEX_BYTES = 1_536;
+const INDEX_BYTES = 1_792;
 const ORIGIN_BYTES = 64;
 const LISTED_BYTES = 256;
 

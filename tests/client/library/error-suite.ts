@@ -9,6 +9,7 @@ import type { Route } from '../../../src/client/session/route.js';
 import { encodeToken } from '../../../src/client/session/token.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { HYBRID_TICKS_PER_MS } from '../../../src/kv/core/time/clock.js';
+import { ReplicaConnection } from '../../../src/rpc/client.js';
 import { binary, type CallOptions, type OpenOptions, openReplica, type Session } from '../../../src/server/library.js';
 import { hasTool } from '../../support/tools.js';
 import { limitFiles, whyNoFileLimit } from '../../system/chaos/disks.js';
@@ -131,26 +132,39 @@ export function runErrorSuite(make: () => LibraryWorld): void {
     });
   });
 
-  test('a replica that is receiving a snapshot serves only single keys, and a stopped import can be resumed', async () => {
+  test('a replica that has merged part of a snapshot serves only single keys, and a stopped import can be resumed', async () => {
     const bundle = join(world.folder, 'folded.bundle');
     await exportFolded(bundle);
-    const behind = await world.start('behind', { retryWindowMs: 0 });
-    const stopping = new AbortController();
-    let calls = 0;
-    const route: Route = {
-      cluster: 'default',
-      heard: 0,
-      hear: () => undefined,
-      ask: (ask, { what, deadline }) =>
-        deadline.run(what, (done) => {
-          // The first call asks what the replica wants, and the second sends a part of that.
-          if (++calls === 2) stopping.abort();
-          ask(world.admin(behind), deadline.leftMs, done);
-        }),
+    const importFirstPart = async (connection: ReplicaConnection): Promise<void> => {
+      const stopping = new AbortController();
+      let calls = 0;
+      const route: Route = {
+        cluster: 'default',
+        heard: 0,
+        hear: () => undefined,
+        ask: (ask, { what, deadline }) =>
+          deadline.run(what, (done) => {
+            // The first call asks what the replica wants, and the second sends a part of that.
+            if (++calls === 2) stopping.abort();
+            ask(connection, deadline.leftMs, done);
+          }),
+      };
+      expect(await errorOf(importThrough(route, bundle, { signal: stopping.signal }))).toMatchObject({
+        code: 'ERR_ABORTED',
+      });
     };
-    expect(await errorOf(importThrough(route, bundle, { signal: stopping.signal }))).toMatchObject({
-      code: 'ERR_ABORTED',
-    });
+    // The first two runs hold the part in memory, and keep serving. The third merges it.
+    for (let run = 0; run < 2; run++) {
+      const dataDir = join(world.folder, 'behind');
+      await using replica = await openReplica({ id: 'behind', dataDir, listen: 0, retryWindowMs: 0 });
+      const connection = new ReplicaConnection({ address: replica.address });
+      await importFirstPart(connection);
+      await eventually('it holds the first part', async () => /are hidden/.test(`${(await replica.status()).notices}`));
+      connection.close();
+      expect(await replica.session().getMany(['folded/0'])).toMatchObject({ kind: 'found', values: new Map() });
+    }
+    const behind = await world.start('behind', { retryWindowMs: 0 });
+    await importFirstPart(world.admin(behind));
     const session = behind.sessions.session();
     const isBehind = async (): Promise<boolean> =>
       (await session.getMany(['folded/0', 'folded/1'], { timeoutMs: 250 }).then(

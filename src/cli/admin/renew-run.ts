@@ -66,7 +66,7 @@ export async function handleRenew(request: ClientRequest, task: RenewTask): Prom
         const hasOlderKey = lastExpiry(all.filter((one) => !earlier.includes(one))) > Date.now();
         const renewal = { id, hasOlderKey, ...(await renew(replica, timeoutMs, task, authority, id, earlier)) };
         const ends = inUse.get(id) ?? Number.POSITIVE_INFINITY;
-        // It may have adopted an earlier renewal without reporting that, so it gets this one all the same.
+        // The replica may have adopted an earlier renewal without reporting it, so its certificate is still renewed.
         if (ends < Date.now()) problems.push(lockedOutProblem(id, ends));
         else renewals.push(renewal);
       }

@@ -55,7 +55,7 @@ export function excessOfChecks(
   );
 }
 
-/** A device shows its write at once, and may send it to several replicas, each of which would decide a check anew. */
+/** A device shows its write at once, and may send it to several replicas, each of which would evaluate the check again. */
 export function checkOnDevice(): BaristaError {
   return wrong('a device cannot check a batch', 'Use a session on a server, or see docs/guide/final-decisions.md.');
 }

@@ -105,7 +105,7 @@ async function loginFault(
   try {
     // A login that waits for a lock keeps its process, so further ones would use up the connections.
     if (mayWait && (await postmaster.isLoginLocked())) return 'slow';
-    // Unlike Barista's other sessions, this one loads the libraries that can fail a client's login.
+    // Only the service check's session loads the libraries that can fail a client's login.
     await ControlConnection.once({ ...address, options: sessionOptions(workspace.installation.version, true) }, '');
     return null;
   } catch (thrown) {

@@ -140,7 +140,7 @@ export class Gaps {
   #renamed(entries: Iterable<readonly [Origin, number]>): VersionVector {
     const renamed = new VersionVector();
     for (const [origin, acceptTime] of entries) {
-      // Pages come in key order, so a replica that has a later write of them may lack this one. It must have reached as far.
+      // Pages arrive in key order, so a later write does not imply an earlier one. The replica must have received as much.
       if (this.#abandoned?.has({ origin, acceptTime }) === true)
         renamed.raise(salvagedOf(origin), this.#abandoned.vector.get(origin));
       else renamed.raise(this.has({ origin, acceptTime }) ? salvagedOf(origin) : origin, acceptTime);

@@ -25,7 +25,7 @@ export interface UnseenChange<Op> {
   readonly operation: Op;
   /** `earlier` and `later` are writes of others, by when they were made. */
   readonly kind: 'own' | 'earlier' | 'later';
-  /** True if compaction has dropped an unseen write before this one. */
+  /** True if compaction has dropped an earlier unseen write. */
   readonly followsGap: boolean;
 }
 

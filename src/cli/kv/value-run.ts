@@ -91,7 +91,7 @@ async function withClient(request: ClientRequest, work: (client: Client) => Prom
   const connections = request.at.map((address) => new ReplicaConnection({ address, secure }));
   for (const [index, connection] of connections.entries()) client.attach(`${index}` as ReplicaId, connection);
   try {
-    if (request.task.kind === 'put') client.session.heard(await timeAt(connections[0], request.timeoutMs));
+    if (request.task.kind === 'put') client.session.recordTime(await timeAt(connections[0], request.timeoutMs));
     return await work(client);
   } finally {
     client.close();

@@ -27,8 +27,8 @@ export const ADD_TO_NEEDS = new VersionVector();
 export function trackGet(session: Needs, key: string): Tracked<ReadRequest, ReadReply<Uint8Array>> {
   const before = session.needsOf(key);
   const record = (reply: ReadReply<Uint8Array>): void => {
-    if (reply.kind === 'absent') session.absent(key, reply);
-    else if (reply.kind === 'found') session.found(key, reply.stamp, before, reply.basis);
+    if (reply.kind === 'absent') session.recordAbsence(key, reply);
+    else if (reply.kind === 'found') session.recordRead(key, reply.stamp, before, reply.basis);
   };
   return { request: session.read(key), record };
 }
@@ -42,9 +42,9 @@ export function trackGetMany(
     if (reply.kind === 'missing') return;
     for (const [i, key] of keys.entries()) {
       const found = reply.values[i] ?? null;
-      if (found !== null) session.found(key, found.stamp, before[i] ?? null, found.basis);
+      if (found !== null) session.recordRead(key, found.stamp, before[i] ?? null, found.basis);
     }
-    session.omitted(reply, (key) => keys.includes(key));
+    session.recordOmissions(reply, (key) => keys.includes(key));
   };
   return { request: { keys, needs: session.readMany(keys), ...session.reading }, record };
 }
@@ -54,10 +54,10 @@ export function trackWrite(session: Needs, request: Submission<KvOperation>): (r
   const parts = partsOf(request).map((part) => ({ before: session.needsOf(part.key), ...part }));
   return (reply) => {
     if (reply.kind === 'missing') return;
-    session.stamped(request, reply.stamp);
+    session.recordStamp(request, reply.stamp);
     for (const { key, operation, before } of parts) {
-      session.wrote(key, reply.stamp, kvMachine.isBlind(operation), before);
-      session.restsOn(key, kvMachine.reads(operation));
+      session.recordWrite(key, reply.stamp, kvMachine.isBlind(operation), before);
+      session.recordInputs(key, kvMachine.reads(operation));
     }
   };
 }
@@ -68,5 +68,5 @@ export function trackWrite(session: Needs, request: Submission<KvOperation>): (r
  */
 export function recordNamed(session: Needs, key: string, stamps: readonly AcceptStamp[], gaps?: readonly Gap[]): void {
   const salvaged = gaps && new Gaps(gaps);
-  for (const stamp of stamps) session.found(key, stamp, ADD_TO_NEEDS, salvaged?.basisOf(stamp, null) ?? undefined);
+  for (const stamp of stamps) session.recordRead(key, stamp, ADD_TO_NEEDS, salvaged?.basisOf(stamp, null) ?? undefined);
 }

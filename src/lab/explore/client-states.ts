@@ -178,8 +178,8 @@ function sessionOf({ index, events }: Omit<ClientState, 'reads'>, { guarantees }
   const session = new Session<KvOperation>(clientId(index), guarantees);
   for (const event of events) {
     if (event.kind === 'write') session.write(event.line.key, { kind: 'delete' });
-    else if (event.kind === 'wrote') session.wrote(event.key, event.stamp, kvMachine.isBlind({ kind: 'delete' }));
-    else session.found(event.key, event.stamp);
+    else if (event.kind === 'wrote') session.recordWrite(event.key, event.stamp, kvMachine.isBlind({ kind: 'delete' }));
+    else session.recordRead(event.key, event.stamp);
   }
   return session;
 }

@@ -72,7 +72,7 @@ function put(driver: Driver, session: Session<KvOperation>, key: string): Accept
   const [stamp] = stamps;
   // With storage in memory a write is acknowledged synchronously.
   if (stamp === undefined) throw new Error('a write was refused');
-  session.wrote(key, stamp, true);
+  session.recordWrite(key, stamp, true);
   return stamp;
 }
 

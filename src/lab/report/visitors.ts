@@ -89,7 +89,7 @@ export class Visitors {
         return;
       }
       const { stamp } = outcome.value;
-      session.wrote(key, stamp, true);
+      session.recordWrite(key, stamp, true);
       const accepted = this.#accepted.get(key) ?? [];
       this.#accepted.set(key, accepted);
       let position = accepted.length;
@@ -107,7 +107,7 @@ export class Visitors {
         observations.missing += 1;
         return;
       }
-      if (reply.kind === 'found') session.found(key, reply.stamp, undefined, reply.basis);
+      if (reply.kind === 'found') session.recordRead(key, reply.stamp, undefined, reply.basis);
       const staleness = this.#stalenessOf(key, reply.kind === 'found' ? reply.stamp : null);
       if (staleness > 0) observations.stale += 1;
       observations.stalenessMs.push(staleness);

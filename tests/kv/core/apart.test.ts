@@ -55,7 +55,7 @@ test('a session that wrote at an isolated replica is served by all once that rep
     const write = (key: string, operation: KvOperation, now: number): void => {
       const reply = replica.accept(session.write(key, operation), now);
       if (reply.kind !== 'accepted') throw new Error(reply.kind);
-      session.wrote(key, reply.stamp, kvMachine.isBlind(operation));
+      session.recordWrite(key, reply.stamp, kvMachine.isBlind(operation));
     };
     const value = new TextEncoder().encode(replica.id);
     const own = `only ${replica.id}`;

@@ -20,9 +20,9 @@ const ALL = { from: null, before: null };
 
 function get(session: Reader, site: Site, key = 'k'): string | null {
   const reply = site.replica.read(session.read(key), site.now);
-  if (reply.kind === 'absent') session.absent(key, reply);
+  if (reply.kind === 'absent') session.recordAbsence(key, reply);
   if (reply.kind !== 'found') return reply.kind;
-  session.found(key, reply.stamp, undefined, reply.basis);
+  session.recordRead(key, reply.stamp, undefined, reply.basis);
   return textOf(reply.value);
 }
 
@@ -31,7 +31,7 @@ function page(session: Reader, site: Site, range: KeyRange = ALL, more = {}) {
   const position = { range, reverse: false, after: null, entriesMax: 100, hold: false, snapshot: null, ...more };
   const reply = site.replica.reader.scan({ ...position, needs: session.readRange(isIn) }, site.now);
   if (reply.kind !== 'page') return expect.fail(reply.kind);
-  session.omitted(reply, isIn);
+  session.recordOmissions(reply, isIn);
   return reply;
 }
 
@@ -40,7 +40,7 @@ const READS: Record<string, (session: Reader, site: Site) => void> = {
   'several keys': (session, { replica, now }) => {
     const reply = replica.reader.readMany({ keys: ['j', 'k'], needs: null }, now);
     expect(reply).toMatchObject({ values: [null, null] });
-    session.omitted(reply, (key) => key === 'j' || key === 'k');
+    session.recordOmissions(reply, (key) => key === 'j' || key === 'k');
   },
   'a scan': (session, site) => page(session, site),
   'a scan from that key': (session, site) => page(session, site, { from: 'k', before: 'l' }),
@@ -49,14 +49,15 @@ const READS: Record<string, (session: Reader, site: Site) => void> = {
     for (let [cursor, more] = [START, true]; more; ) {
       const request = { prefix: '', needs: null, changesMax: 10, budgetMs: 0, name: null };
       const reply = replica.reader.watch({ ...request, from: { kind: 'cursor', cursor } }, now);
-      session.omitted(reply, () => true);
-      for (const { key, standing, basis } of reply.changes) session.found(key, standing, new VersionVector(), basis);
+      session.recordOmissions(reply, () => true);
+      for (const { key, standing, basis } of reply.changes)
+        session.recordRead(key, standing, new VersionVector(), basis);
       ({ cursor, more } = reply);
     }
   },
   'its history': (session, { replica, now }) => {
     const request = { key: 'k', after: null, only: null, writesMax: 1, needs: null };
-    session.absent('k', replica.reader.history(request, NOTHING_HEARD, now));
+    session.recordAbsence('k', replica.reader.history(request, NOTHING_HEARD, now));
   },
 };
 
@@ -235,10 +236,10 @@ test('a token stays short however many deleted keys its session reads, and depen
   const count = searchLength('BARISTA_DELETED_KEYS', 10_000, 1_000_000);
   const session = sessionOf();
   const [first, later] = [new VersionVector([['a#1', 5]]), new VersionVector([['b#1', 1]])];
-  session.absent('first', { basis: first });
+  session.recordAbsence('first', { basis: first });
   for (let i = 1; i <= count; i++) {
     later.raise('b#1', i);
-    session.absent(`order/${i}`, { basis: later });
+    session.recordAbsence(`order/${i}`, { basis: later });
   }
   const token = encodeToken(session.state, '');
   expect([session.state.keyNeeds.length <= 1_024, token.length < 1_500]).toEqual([true, true]);

@@ -216,12 +216,12 @@ describe('a session that has seen a stamp which was corrected since', () => {
     const write = () => {
       const request = session.write('k', DELETE);
       const { stamp } = a.replica.accept(request, a.now);
-      session.stamped(request, stamp);
+      session.recordStamp(request, stamp);
       return stamp.acceptTime;
     };
-    session.found('old', wrong);
+    session.recordRead('old', wrong);
     const ahead = write() + 100_000;
-    session.found('k', { origin: 'e#1', acceptTime: ahead });
+    session.recordRead('k', { origin: 'e#1', acceptTime: ahead });
     expect(write()).toBeGreaterThan(ahead);
   });
 });

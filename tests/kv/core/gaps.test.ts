@@ -17,8 +17,8 @@ describe('writes whose transfer was never completed', () => {
       return reply.stamp;
     };
     const reader = new Session('reader');
-    reader.found('basket', write('basket', 'tea'));
-    reader.found('note', write('note', 'kept'));
+    reader.recordRead('basket', write('basket', 'tea'));
+    reader.recordRead('note', write('note', 'kept'));
     write('basket', 'tea,soup');
     office.pullSome(till, 1);
     office.retire(till);
@@ -44,7 +44,7 @@ describe('writes whose transfer was never completed', () => {
     const { sites, office, b } = interrupted();
     const later = new Session('later');
     const { stamp, basis } = office.replica.read(later.read('note'), sites.now);
-    later.found('note', stamp, undefined, basis);
+    later.recordRead('note', stamp, undefined, basis);
     const keys = ['basket', 'note'];
     expect(b.replica.reader.readMany({ keys, needs: later.readMany(keys) }, sites.now).kind).toBe('values');
   });

@@ -244,7 +244,7 @@ describe('an expired value', () => {
     for (const replica of [a, b, a]) {
       const reply = replica.read(session.read('k'), 72_000);
       expect([replica.status.logSize, reply]).toMatchObject([0, { kind: 'found', value: encoder.encode('1') }]);
-      session.found('k', reply.stamp, undefined, reply.basis);
+      session.recordRead('k', reply.stamp, undefined, reply.basis);
     }
   });
 
@@ -372,7 +372,7 @@ describe('a session that has seen a value expire', () => {
     const session = new Session<KvOperation>('s' as ClientId, guarantees);
     const reply = a.read(session.read('k'), 1_150);
     expect(reply).toEqual({ kind: 'absent', expired: END, basis: expect.any(VersionVector) });
-    session.absent('k', reply as { expired: number });
+    session.recordAbsence('k', reply as { expired: number });
     return { b, session };
   }
 

@@ -145,7 +145,7 @@ test('a session depends on every write behind a value that it read', () => {
   const session = new Session<KvOperation>('x' as ClientId);
   const read = (replica: KvReplica): string => {
     const reply = replica.read(session.read('k'), 0);
-    if (reply.kind === 'found') session.found('k', reply.stamp, undefined, reply.basis);
+    if (reply.kind === 'found') session.recordRead('k', reply.stamp, undefined, reply.basis);
     return reply.kind === 'found' ? new TextDecoder().decode(reply.value) : reply.kind;
   };
   a.accept(increment('y', 1, 'k', 1), 0);
@@ -160,7 +160,7 @@ test('a session depends on every write behind a value that it read', () => {
   const operation: KvOperation = { kind: 'increment', by: 300 };
   const reply = c.accept(session.write('k', operation), 0);
   if (reply.kind !== 'accepted') throw new Error(reply.kind);
-  session.wrote('k', reply.stamp, kvMachine.isBlind(operation));
+  session.recordWrite('k', reply.stamp, kvMachine.isBlind(operation));
   expect([read(a), read(b), read(c)]).toEqual(['missing', 'missing', '321']);
   // A put releases all of it.
   a.accept({ ...put('y', 2, 'k', '7'), after: 100 }, 0);

@@ -22,53 +22,53 @@ describe('a session', () => {
 
   test('stamps what it writes after all it has read and written, whatever it guarantees', () => {
     const s = session();
-    s.wrote('k', at(A, 5), true);
-    s.found('l', at(B, 9));
-    s.wrote('m', at(A, 7), true);
+    s.recordWrite('k', at(A, 5), true);
+    s.recordRead('l', at(B, 9));
+    s.recordWrite('m', at(A, 7), true);
     expect(s.write('n', 'op').after).toBe(9);
   });
 
   test('by default a key depends on the last value written or read there, and no other key does', () => {
     const s = session('read-your-writes', 'monotonic-reads');
-    s.wrote('k', at(A, 1), true);
+    s.recordWrite('k', at(A, 1), true);
     expect(needs(s, 'k')).toBe('a#1:1');
-    s.found('k', at(B, 4));
+    s.recordRead('k', at(B, 4));
     expect(needs(s, 'k')).toBe('b#1:4');
-    s.wrote('k', at(A, 5), true);
+    s.recordWrite('k', at(A, 5), true);
     expect(needs(s, 'k')).toBe('a#1:5');
     expect(needs(s, 'l')).toBe('');
   });
 
   test("a read-modify-write operation adds to its key's dependencies", () => {
     const s = session('read-your-writes');
-    s.wrote('k', at(A, 1), true);
-    s.wrote('k', at(B, 4), false);
+    s.recordWrite('k', at(A, 1), true);
+    s.recordWrite('k', at(B, 4), false);
     expect(needs(s, 'k')).toBe('a#1:1 b#1:4');
   });
 
   test('each read guarantee asks only for its own half', () => {
     const own = session('read-your-writes');
-    own.found('k', at(B, 4));
+    own.recordRead('k', at(B, 4));
     expect(needs(own, 'k')).toBe('');
     const seen = session('monotonic-reads');
-    seen.found('k', at(B, 4));
-    seen.wrote('k', at(A, 5), true);
+    seen.recordRead('k', at(B, 4));
+    seen.recordWrite('k', at(A, 5), true);
     expect(needs(seen, 'k')).toBe('b#1:4');
   });
 
   test("with all four guarantees, a read depends on the session's reads and writes of every key", () => {
     const s = session(...GUARANTEES);
     expect(s.read('k').needs).toBe(null);
-    s.wrote('k', at(A, 1), true);
-    s.found('l', at(B, 4));
+    s.recordWrite('k', at(A, 1), true);
+    s.recordRead('l', at(B, 4));
     expect(['k', 'l', 'm'].map((key) => needs(s, key))).toEqual(Array(3).fill('a#1:1 b#1:4'));
   });
 
   test('the write guarantees ask for the whole session', () => {
     const writes = (...guarantees: Guarantee[]): string => {
       const s = session(...guarantees);
-      s.wrote('k', at(A, 1), true);
-      s.found('l', at(B, 4));
+      s.recordWrite('k', at(A, 1), true);
+      s.recordRead('l', at(B, 4));
       return s.write('m', 'op').needs?.toString() ?? '';
     };
     expect(writes('monotonic-writes')).toBe('a#1:1');
@@ -79,20 +79,20 @@ describe('a session', () => {
 
   test("an out-of-order reply adds to the key's dependencies, and removes none", () => {
     const s = session('read-your-writes', 'monotonic-reads');
-    s.wrote('k', at(A, 1), true);
+    s.recordWrite('k', at(A, 1), true);
     const before = s.needsOf('k');
-    s.wrote('k', at(A, 7), true, before);
-    s.found('k', at(B, 3), before);
+    s.recordWrite('k', at(A, 7), true, before);
+    s.recordRead('k', at(B, 3), before);
     expect(needs(s, 'k')).toBe('a#1:7 b#1:3');
-    s.wrote('k', at(B, 2), true, before);
+    s.recordWrite('k', at(B, 2), true, before);
     expect(needs(s, 'k')).toBe('a#1:7 b#1:3');
-    s.found('k', at(B, 8), s.needsOf('k'));
+    s.recordRead('k', at(B, 8), s.needsOf('k'));
     expect(needs(s, 'k')).toBe('b#1:8');
   });
 
   test('dependencies beyond the key limit are merged, and no key loses one', () => {
     const s = session('read-your-writes', 'monotonic-reads');
-    for (let i = 1; i <= 3_000; i++) s.wrote(`k${i}`, at(i % 2 === 0 ? A : B, i), true);
+    for (let i = 1; i <= 3_000; i++) s.recordWrite(`k${i}`, at(i % 2 === 0 ? A : B, i), true);
     const { keyNeeds, otherNeeds } = s.state;
     expect(keyNeeds.length).toBeLessThanOrEqual(1_024);
     for (let i = 1; i <= 3_000; i++) {
@@ -100,38 +100,38 @@ describe('a session', () => {
     }
     expect(otherNeeds.highestTime()).toBe(3_000 - keyNeeds.length);
     // A rewritten key depends only on that write, and an untouched key on all the merged dependencies.
-    s.wrote('k1', at(A, 4_000), true);
+    s.recordWrite('k1', at(A, 4_000), true);
     expect(needs(s, 'k1')).toBe('a#1:4000');
     expect(needs(s, 'never')).toBe(otherNeeds.toString());
   });
 
   test('resumes elsewhere unchanged, under another client id', () => {
     const s = session('read-your-writes', 'monotonic-reads', 'monotonic-writes');
-    s.wrote('k', at(A, 1), true);
-    s.found('l', at(B, 4));
+    s.recordWrite('k', at(A, 1), true);
+    s.recordRead('l', at(B, 4));
     const resumed = Session.resume<string>('d' as ClientId, s.state);
     expect(resumed.state).toEqual(s.state);
     // The state has only the highest time, which stands in for the latest expiry.
     expect(resumed.write('m', 'op')).toEqual({ ...s.write('m', 'op'), client: 'd', asOf: 4 });
     // Neither changes the other.
-    resumed.wrote('k', at(A, 9), true);
+    resumed.recordWrite('k', at(A, 9), true);
     expect(needs(s, 'k')).toBe('a#1:1');
   });
 
   test('a multi-key or range read has the dependencies of every key in it', () => {
     const s = session('read-your-writes', 'monotonic-reads');
-    s.wrote('a1', at(A, 1), true);
-    s.wrote('a2', at(B, 5), true);
-    s.wrote('b', at(A, 9), true);
+    s.recordWrite('a1', at(A, 1), true);
+    s.recordWrite('a2', at(B, 5), true);
+    s.recordWrite('b', at(A, 9), true);
     expect(`${s.readMany(['a1', 'a2', 'none'])}`).toBe('a#1:1 b#1:5');
     expect(s.readMany(['none'])).toBeNull();
     expect(`${s.readRange((key) => key.startsWith('a'))}`).toBe('a#1:1 b#1:5');
     expect(s.readRange((key) => key.startsWith('c'))).toBeNull();
-    for (let i = 0; i < 2_000; i++) s.wrote(`k${i}`, at(A, 10), true);
+    for (let i = 0; i < 2_000; i++) s.recordWrite(`k${i}`, at(A, 10), true);
     expect(`${s.readRange((key) => key.startsWith('c'))}`).toBe('a#1:10 b#1:5');
     expect(`${s.readMany(['none'])}`).toBe('a#1:10 b#1:5');
     const causal = session(...GUARANTEES);
-    causal.wrote('a1', at(A, 1), true);
+    causal.recordWrite('a1', at(A, 1), true);
     expect(`${causal.readRange(() => false)} ${causal.readMany([])}`).toBe('a#1:1 a#1:1');
   });
 });

@@ -59,7 +59,7 @@ test.each([
       const { origin, life, storage, close } = open(now);
       const till = new Replica({ origin, life, terms, machine: kvMachine, storage });
       const reply = till.accept(session.write('n', { kind: 'increment', by: 1 }), now);
-      session.wrote('n', reply.kind === 'accepted' ? reply.stamp : expect.fail(JSON.stringify(reply)), false);
+      session.recordWrite('n', reply.kind === 'accepted' ? reply.stamp : expect.fail(JSON.stringify(reply)), false);
       const isMeasured = start === 0 || start === restarts;
       for (const at of start % exchangesEvery === 0 || isMeasured ? [now, now + 5_000] : []) {
         exchange([till, hub], at, 3);

@@ -120,7 +120,7 @@ class Player {
       const repeated = isUncertain ? ({ repeated: true } as const) : {};
       if (reply.kind === 'accepted') {
         for (const { key, operation } of partsOf(request)) {
-          session.wrote(key, reply.stamp, kvMachine.isBlind(operation));
+          session.recordWrite(key, reply.stamp, kvMachine.isBlind(operation));
         }
       }
       for (const head of heads) {
@@ -185,7 +185,7 @@ class Player {
     const keys = Array.from({ length: this.#spec.keys }, (_, i) => `k${i}`);
     const before = keys.map((key) => session.needsOf(key));
     const reply = replica.reader.readMany({ keys, needs: session.readMany(keys), ...session.reading }, 0);
-    if (reply.kind === 'values') session.omitted(reply, () => true);
+    if (reply.kind === 'values') session.recordOmissions(reply, () => true);
     const seen = claimsOf(replica, session);
     const { client } = session;
     const together = this.#events.length;
@@ -201,7 +201,7 @@ class Player {
         this.#events.push({ ...head, ...absentOf(reply) });
         continue;
       }
-      session.found(key, found.stamp, before[i] ?? null, found.basis);
+      session.recordRead(key, found.stamp, before[i] ?? null, found.basis);
       this.#events.push({ ...head, ...foundOf(found) });
     }
   }
@@ -216,10 +216,10 @@ class Player {
     const { client } = session;
     const head = { type: 'read', client, key, begin: this.#now, end: this.#now, replica: id, ...seen } as const;
     if (reply.kind === 'found') {
-      session.found(key, reply.stamp, undefined, reply.basis);
+      session.recordRead(key, reply.stamp, undefined, reply.basis);
       this.#events.push({ ...head, ...foundOf(reply) });
     } else if (reply.kind === 'absent') {
-      session.absent(key, reply);
+      session.recordAbsence(key, reply);
       this.#events.push({ ...head, ...absentOf(reply) });
     } else this.#events.push({ ...head, outcome: reply.kind === 'refused' ? 'failed' : reply.kind });
   }

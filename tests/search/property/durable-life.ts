@@ -132,7 +132,7 @@ function write(
   const key = ['k', 'l', '__proto__'][random.below(3)] as string;
   const put: KvOperation = { kind: 'put', value: new Uint8Array(random.below(60)) };
   const reply = replica.accept(session.write(key, random.below(4) === 0 ? { kind: 'delete' } : put), 0);
-  if (reply.kind === 'accepted') session.wrote(key, reply.stamp, true);
+  if (reply.kind === 'accepted') session.recordWrite(key, reply.stamp, true);
 }
 
 /** Each learns the other's durable attestation, and compacts. */

@@ -239,7 +239,7 @@ class History {
     const reader = this.#pick(this.#readers);
     if (this.#letting.below(3) === 0) {
       const heard = this.#nodes[this.#letting.below(this.#nodes.length)] as Node;
-      reader.session.heard(heard.replica.seen().highestTime());
+      reader.session.recordTime(heard.replica.seen().highestTime());
     }
     const request = this.#batches ? this.#submission(reader) : this.#write(reader);
     // If no answer comes, or it is lost, the client asks again, elsewhere.
@@ -254,7 +254,7 @@ class History {
       if (reply.kind !== 'accepted') return `a write was answered ${JSON.stringify(reply)}`;
       if (this.#keeps(asked) && !isLost) {
         for (const { key, operation } of partsOf(request)) {
-          reader.session.wrote(key, reply.stamp, kvMachine.isBlind(operation));
+          reader.session.recordWrite(key, reply.stamp, kvMachine.isBlind(operation));
           reader.last.set(key, reply.stamp);
         }
         return null;
@@ -341,7 +341,7 @@ class History {
     if (useOf(key) !== 'any' && last !== undefined && this.#judge.isOlder(reply.stamp, last)) {
       return `${node.id} showed ${nameOf(reply.stamp)} of ${key} to who had seen ${nameOf(last)}`;
     }
-    reader.session.found(key, reply.stamp, undefined, reply.basis);
+    reader.session.recordRead(key, reply.stamp, undefined, reply.basis);
     reader.last.set(key, reply.stamp);
     return null;
   }

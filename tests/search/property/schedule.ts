@@ -86,7 +86,7 @@ export function runSchedule(
     const reader = pick(random, readers);
     const key = pick(random, keys);
     // A program's sessions share their knowledge of the time.
-    if (letting.below(3) === 0) reader.session.heard(pick(letting, nodes).replica.seen().highestTime());
+    if (letting.below(3) === 0) reader.session.recordTime(pick(letting, nodes).replica.seen().highestTime());
     if (clock === 'hybrid') {
       time.now += random.below(100);
       if (random.below(8) === 0) pick(random, nodes).skewMs = pick(random, [-300_000, -300, 0, 0, 300, 300_000]);
@@ -155,7 +155,7 @@ function accept(node: Node, reader: Reader, key: string, accepted: Write<KvOpera
   if (reply.kind === 'refused' && reply.code === 'ERR_CLOCK_DRIFT') return null;
   if (reply.kind !== 'accepted') throw new Error(`a put was refused: ${reply.kind}`);
   accepted.push(writesOf(request, reply.stamp, (operation) => operation)[0] as Write<KvOperation>);
-  reader.session.wrote(key, reply.stamp, true);
+  reader.session.recordWrite(key, reply.stamp, true);
   reader.last.set(key, reply.stamp);
   return checkTimes(node);
 }
@@ -168,7 +168,7 @@ function read(node: Node, reader: Reader, key: string): string | null {
   if (reply.kind === 'absent') return last === undefined ? null : `${name(last)} of ${key} was lost from sight`;
   if (last !== undefined && order(reply.stamp, last) < 0)
     return `read ${name(reply.stamp)} of ${key} after ${name(last)}`;
-  reader.session.found(key, reply.stamp);
+  reader.session.recordRead(key, reply.stamp);
   reader.last.set(key, reply.stamp);
   return null;
 }

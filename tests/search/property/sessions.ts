@@ -170,7 +170,7 @@ class History {
     }
     for (const { key, operation } of partsOf(request)) {
       this.#made.push({ ...stamp, key, removes: operation.kind === 'delete' || 'ttlMs' in operation });
-      session.wrote(key, stamp, kvMachine.isBlind(operation));
+      session.recordWrite(key, stamp, kvMachine.isBlind(operation));
     }
     return null;
   }
@@ -188,7 +188,7 @@ class History {
   #get(node: Node, reader: Reader, key: string): string | null {
     const reply = node.replica.read(reader.session.read(key), this.#now);
     if (reply.kind === 'absent') {
-      reader.session.absent(key, reply);
+      reader.session.recordAbsence(key, reply);
       this.#sawAbsent(reader, key, this.#heldAt(node, true));
     }
     return reply.kind === 'found' ? this.#saw(node, reader, key, reply, reader.session.needsOf(key)) : null;
@@ -206,7 +206,7 @@ class History {
       if (wrong !== null) return wrong;
       if (found === null) this.#sawAbsent(reader, key, held);
     }
-    session.omitted(reply, (key) => keys.includes(key));
+    session.recordOmissions(reply, (key) => keys.includes(key));
     return null;
   }
 
@@ -226,7 +226,7 @@ class History {
         this.#now,
       );
       if (page.kind !== 'page') return null;
-      session.omitted(page, isIn);
+      session.recordOmissions(page, isIn);
       for (const key of left.splice(0, page.upTo === null ? left.length : left.indexOf(page.upTo) + 1)) {
         const found = page.entries.find((entry) => entry.key === key);
         const wrong = found === undefined ? null : this.#saw(node, reader, key, found, ADD_TO_NEEDS);
@@ -245,8 +245,8 @@ class History {
     const page = node.replica.reader.history(request, NOTHING_HEARD, this.#now);
     if (page.kind !== 'history') return null;
     const writes = [page.base ?? [], page.writes].flat();
-    for (const { stamp } of writes) reader.session.found(key, stamp, ADD_TO_NEEDS);
-    reader.session.absent(key, page);
+    for (const { stamp } of writes) reader.session.recordRead(key, stamp, ADD_TO_NEEDS);
+    reader.session.recordAbsence(key, page);
     if ((writes.at(-1)?.operation.kind ?? 'delete') === 'delete' && page.base === null) {
       this.#sawAbsent(reader, key, this.#heldAt(node, true));
     }
@@ -264,12 +264,12 @@ class History {
     for (let more = true; more; ) {
       const reply = node.replica.reader.watch({ ...asked, from: { kind: 'cursor', cursor } }, this.#now);
       if (reply.kind !== 'changes') return null;
-      session.omitted(reply, isIn);
+      session.recordOmissions(reply, isIn);
       for (const { key, value, standing, basis } of reply.changes) {
         const found = value && { value, stamp: standing, ...(basis && { basis }) };
         const wrong = found && this.#saw(node, reader, key, found, ADD_TO_NEEDS);
         if (wrong !== null) return wrong;
-        if (found === null) session.found(key, standing, ADD_TO_NEEDS, basis);
+        if (found === null) session.recordRead(key, standing, ADD_TO_NEEDS, basis);
         present[found === null ? 'delete' : 'add'](key);
       }
       ({ cursor, more } = reply);
@@ -307,7 +307,7 @@ class History {
     before: VersionVector | null,
   ): string | null {
     const { replica } = node;
-    reader.session.found(key, found.stamp, before, found.basis);
+    reader.session.recordRead(key, found.stamp, before, found.basis);
     const removal = reader.removed.get(key);
     if (removal === undefined) return null;
     const parts = (textOf(found.value) ?? '').split(';').slice(0, -1);

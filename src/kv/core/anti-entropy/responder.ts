@@ -57,40 +57,45 @@ export class Responder<Op, Value> {
     this.#parts = parts;
   }
 
-  /** Answers a valid request. A requester that lacks compacted writes first gets snapshot pages. */
+  /**
+   * Answers a valid request with one batch. The requester asks again while a batch says that there is `more`.
+   *
+   * Bayou's rule: the requester sends its version vector, and gets the writes of the log that the vector does not cover.
+   * There are three exceptions. A replica that is itself catching up serves nothing. A transfer of several batches
+   * continues after the last one. A requester that lacks writes which have left the log first gets the snapshot.
+   */
   serve(request: PullRequest, now: number, isReadOnly: boolean): PullBatch<Op> | Refused {
-    const { self, log, clock, drift, members, incoming, corrections, comparisons } = this.#parts;
-    const isPeer = request.from !== NOBODY;
-    // The requester would claim compacted writes that are not all here, or receive a part of a batch.
+    const { self, log, clock, members, incoming, comparisons } = this.#parts;
+    const { resume, compare } = request;
+
+    // This replica has taken only part of a peer's snapshot and the writes after it. If it served now, the requester
+    // would count compacted writes as received that are not all here, or get only part of an atomic batch.
     if (log.isAheadOf(log.seen) || incoming.staging.isInstalling) {
       return refused('ERR_BEHIND', `replica ${replicaIdOf(self)} is catching up`);
     }
-    // A new requester that is not recorded is in the position of one that has imported a bundle.
-    if (isPeer && !isReadOnly) {
-      log.addMember(request.from);
-      this.#parts.heardFrom(request);
-    }
-    const isTrusted = isPeer && this.#parts.restricted.restrictionsOf(replicaIdOf(request.from)) === null;
-    // The clock passes the stamps of an untrusted requester only when they arrive, since that uses up its allowance.
-    const limit = isTrusted || clock.kind === 'logical' ? drift.limit(true, now) : 0;
-    clock.observe(corrections.without(request.seen).highestTime(limit));
+
+    this.#recordRequester(request, now, isReadOnly);
     const report = request.report ? this.#report(now, isReadOnly) : null;
-    const { resume, compare } = request;
-    // `received` skips writes that were replaced under `target`, so only a holder of the replacements may continue.
+
+    // The earlier batches of a transfer, possibly from another peer, left out writes that later ones replace.
+    // `resume.target` covers those replacements. A replica that lacks any of them could not complete the transfer, so
+    // it starts again from the requester's own vector.
     const resumed = resume !== null && log.seen.dominates(resume.target);
     const known = resumed ? resume.received : request.seen;
-    // A restricted replica may have bases that no vector covers, from a snapshot whose source was lost. Only an acceptance
-    // takes them, so it gets the pages although this replica may have compacted nothing itself.
-    const isPaged = log.isAheadOf(known) || (log.baseTime > 0 && asksForEverything(request));
+
+    // The rule: send the writes that `known` does not cover. If the log no longer has them all, send a snapshot page.
+    const isPaged = this.#needsSnapshot(request, known);
     const store = isPaged ? this.#page(request, now) : null;
     const next: Writes<Op> = isPaged ? { writes: [], more: true } : this.#nextWrites(request, known);
     const { writes, more } = next;
     const last = writes.at(-1);
     assert(last === undefined || log.seen.includes(last), 'invariant 1: only claimed writes are served');
-    // An estimate for the progress of a transfer, with its first batch.
+
+    // The first batch or page of a long transfer estimates how much is left, so that the requester can show progress.
     let left = more && resume === null && !isPaged ? log.countMissing(known) - writes.length : null;
     if (store?.after === null)
       left = this.#parts.keyCount() - log.archive.records + log.storage.size - store.entries.length;
+
     const standing = { base: log.baseTime, admitsAfter: 0, clock: members.attested, members: members.view().length };
     const seen = log.seen.clone();
     const batch: Mutable<PullBatch<Op>> = {
@@ -106,11 +111,44 @@ export class Responder<Op, Value> {
       edition: EDITION,
     };
     if (next.target !== undefined) Object.assign(batch, next);
+
+    // The requester may ask to compare data. Data differs anyway during a transfer, so only the last batch answers.
     if (compare !== undefined && !more && incoming.awaited === null) {
       batch.comparison = comparisons.answer(compare, clock.timeOfDay(now), now);
     }
+
     this.#announce(batch, request, now);
     return batch;
+  }
+
+  /** Records the requester as a member, and moves the clock past the writes that it holds. */
+  #recordRequester(request: PullRequest, now: number, isReadOnly: boolean): void {
+    const { log, clock, drift, corrections } = this.#parts;
+
+    // A request from `NOBODY` exports a bundle file, so there is no member to record. A read-only replica cannot store
+    // one. Its requester then holds writes without being known here, as if it had imported a bundle.
+    const isPeer = request.from !== NOBODY;
+    if (isPeer && !isReadOnly) {
+      log.addMember(request.from);
+      this.#parts.heardFrom(request);
+    }
+
+    // A restricted peer, which may write only some keys, has a limited allowance for moving this clock ahead. Only its
+    // arriving writes are charged to that allowance, so its vector must not move the clock.
+    const isTrusted = isPeer && this.#parts.restricted.restrictionsOf(replicaIdOf(request.from)) === null;
+    const limit = isTrusted || clock.kind === 'logical' ? drift.limit(true, now) : 0;
+    clock.observe(corrections.without(request.seen).highestTime(limit));
+  }
+
+  /** True if the log alone cannot bring a requester that holds `known` up to date. */
+  #needsSnapshot(request: PullRequest, known: VersionVector): boolean {
+    const { log } = this.#parts;
+    if (log.isAheadOf(known)) return true;
+
+    // A restricted replica may have received part of a snapshot from a peer that was then lost. No vector covers those
+    // values, so the test above misses them. When an operator tells a peer to accept this replica's data, that peer asks
+    // for everything. It must then get the snapshot, even if this replica has compacted nothing itself.
+    return log.baseTime > 0 && asksForEverything(request);
   }
 
   /** The next writes that `known` does not cover. A transfer of several batches first completes its pinned target. */

@@ -82,7 +82,10 @@ export class DriftLimit {
     const { clock, day, maxDriftMs } = this.#parts;
     if (ms === null)
       return clock.kind === 'logical' || maxDriftMs === null ? TIME_MAX : clock.ticksOf(TRUSTED_UNTIL_MS);
-    // A time that is counted on lacks the hours in which the machine was off, and would refuse right stamps.
+
+    // When no clock shows the time of day, the replica estimates it from the last known time and its own uptime. That
+    // estimate is behind by however long the machine was off, so a bound based on it would refuse correct stamps. The
+    // bound then starts from the latest time that a clock may show.
     return clock.ticksOf((day.shown(now) ?? LATEST_CLOCK_MS) + ms + 1) - 1;
   }
 }

@@ -19,7 +19,7 @@ const block = (pattern) => {
   if (found.length !== 1) throw new Error(`README.md has ${found.length} blocks with ${pattern}`);
   return found[0];
 };
-const ways = { git: block(/^npm install "git\+/m), pack: block(/^npm pack /m) };
+const ways = { git: block(/^npm install .*"git\+/m), pack: block(/^npm pack /m) };
 const program = block(/^import /m);
 const [, printed] = /^It prints `(.*?)`/m.exec(readme);
 
@@ -31,10 +31,10 @@ const env = {
   ...process.env,
   npm_config_userconfig: npm('userconfig'),
   npm_config_cache: npm('cache'),
-  npm_config_loglevel: 'error',
   ...(existsSync(gitConfig) && { GIT_CONFIG_GLOBAL: gitConfig }),
   HOME: home,
 };
+const version = execFileSync('npm', ['--version'], { encoding: 'utf8' }).trim();
 
 try {
   symlinkSync(ROOT, join(home, 'barista'));
@@ -50,7 +50,7 @@ try {
     if (output !== `${printed}\n`) throw new Error(`the program of README.md printed ${JSON.stringify(output)}`);
     const seconds = (ms) => (ms / 1000).toFixed(1);
     console.log(
-      `${way}: installed in ${seconds(installed - begun)} s, first replicated write ${seconds(Date.now() - installed)} s later`,
+      `${way}, npm ${version}: installed in ${seconds(installed - begun)} s, first replicated write ${seconds(Date.now() - installed)} s later`,
     );
   }
 } finally {

@@ -1,14 +1,14 @@
 /**
- * `node scripts/try-tools.mjs [yarn] [pnpm] [next] [jest]` installs the packed package with each of these tools, in their default
- * configuration and in an empty directory, and runs programs there. The package must be built.
+ * `node scripts/try-tools.mjs [yarn] [pnpm] [next] [jest]` installs the packed package with each of these tools, as the manual
+ * describes and in an empty directory, and runs programs there. The package must be built.
  */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { basename, delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
@@ -30,6 +30,7 @@ const env = {
   ...process.env,
   PATH: `${join(managers, 'node_modules/.bin')}${delimiter}${process.env.PATH}`,
   NEXT_TELEMETRY_DISABLED: '1',
+  PNPM_CONFIG_STORE_DIR: join(home, 'pnpm-store'),
   YARN_ENABLE_TELEMETRY: '0',
   YARN_ENABLE_IMMUTABLE_INSTALLS: '0',
   YARN_GLOBAL_FOLDER: join(home, 'yarn-cache'),
@@ -63,7 +64,17 @@ const TOOLS = {
 
   pnpm(folder, tarball) {
     install(managers, 'pnpm');
-    run(folder, 'pnpm', 'add', '--ignore-scripts', `--store-dir=${join(home, 'store')}`, tarball, ...PEERS);
+    const page = readFileSync(join(ROOT, 'docs/start/platforms.md'), 'utf8');
+    const [, settings, command] = /^```yaml\n(.*?)^```\s+```sh\n(pnpm .*?)^```/ms.exec(page);
+    writeFileSync(join(folder, 'pnpm-workspace.yaml'), settings);
+    cpSync(tarball, join(folder, basename(tarball)));
+    run(folder, 'bash', '-euc', command);
+
+    // The settings must also hold for the project's later commands, and in a fresh checkout.
+    run(folder, 'pnpm', 'add', ...PEERS);
+    rmSync(join(folder, 'node_modules'), { recursive: true });
+    run(folder, 'pnpm', 'install');
+
     run(folder, 'pnpm', 'exec', 'barista', '--version');
     run(folder, 'node', 'peers.mjs');
     run(folder, 'node', 'tour.mjs', fresh());

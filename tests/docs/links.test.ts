@@ -14,7 +14,9 @@ const files = [
   ...FOLDERS.flatMap((folder) =>
     readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
   ).filter(
-    (path) => TEXT.test(path) && !/node_modules|_generated|docs\/api\/site|bench\/peers|package-lock/.test(path),
+    (path) =>
+      TEXT.test(path) &&
+      !/node_modules|_generated|docs\/api\/site|docs\/site\/dist|bench\/peers|package-lock/.test(path),
   ),
 ];
 const pages = new Map(files.filter((path) => path.endsWith('.md')).map((path) => [path, proseOf(path)]));

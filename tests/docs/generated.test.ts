@@ -11,9 +11,9 @@ describe('the documents', () => {
     await execa(process.execPath, ['scripts/gen-errors.mjs', '--check'], { cwd: ROOT });
   });
 
-  test('docs/operate/groups.md shows what the script about majorities prints', () => {
+  test('examples/README.md shows what the script about majorities prints', () => {
     const printed = readFileSync(join(ROOT, 'examples/majority.out'), 'utf8');
-    expect(readFileSync(join(ROOT, 'docs/operate/groups.md'), 'utf8')).toContain(`\`\`\`\n${printed}\`\`\``);
+    expect(readFileSync(join(ROOT, 'examples/README.md'), 'utf8')).toContain(`\`\`\`\n${printed}\`\`\``);
   });
 
   test('docs/reference/scripts.md has every command of the master', async () => {

@@ -10,6 +10,9 @@ import * as denials from '../../src/server/access/denial-log.js';
 import * as discovery from '../../src/server/discovery/candidates.js';
 import * as web from '../../src/server/web/limits.js';
 
+const ROWS = ['reference', 'internals'].flatMap((section) =>
+  readFileSync(new URL(`../../docs/${section}/limits.md`, import.meta.url), 'utf8').split('\n'),
+);
 const MIB = 1024 * 1024;
 const HOUR_MS = 3_600_000;
 const { keyBytesMax, valueBytesMax, memberBytesMax, idBytesMax } = base.DEFAULT_LIMITS;
@@ -22,7 +25,7 @@ test.each([
   ['Time to live', base.TTL_MS_MAX / 365 / 24 / HOUR_MS],
   ['Atomic batch', base.BATCH_PARTS_MAX, base.BATCH_BYTES_MAX / MIB],
   ['Other keys that a merge reads', base.READS_MAX],
-  ['Origins', base.ORIGINS_MAX],
+  ['Data directories, and starts', base.ORIGINS_MAX],
   ['Links per replica', DEFAULT_SETTINGS.linksMax],
   ['Links of a replica at which', discovery.DISCOVERY_LINKS_MAX],
   ['Announced addresses', discovery.CANDIDATES_MAX, discovery.CANDIDATES_PER_HOST_MAX],
@@ -57,14 +60,13 @@ test.each([
   ['Atomic change of feeds', hub.LIST_ENTRIES_MAX, hub.LIST_BYTES_MAX / MIB],
   ['File for `barista hub load`', hub.LOAD_ENTRIES_MAX, hub.LOAD_BYTES_MAX / MIB],
   ['Expired values that the hub', hub.EXPIRED_KEPT_MS / 86_400_000],
-  ['Operations that a row keeps', hub.TRAIL_BYTES_MAX / 1024, hub.COUNTER_TRAIL_BYTES_MAX / 1024],
+  ['Operations on one key while', hub.TRAIL_BYTES_MAX / 1024, hub.COUNTER_TRAIL_BYTES_MAX / 1024],
   ['Replicas of a site', hub.REPLICAS_PER_SITE_MAX],
   ['Wait of a page', hub.LOCK_MS_MAX],
   ['Connections per worker', hub.WORKER_CONNECTIONS_MAX, hub.ENGINE_CONNECTIONS_MAX],
   ['Keys compared', CORE_LIMITS.compareKeys],
-])('docs/reference/limits.md has the limits of the code: %s', (name, ...limits) => {
-  const page = readFileSync(new URL('../../docs/reference/limits.md', import.meta.url), 'utf8');
-  const row = page.split('\n').find((line) => line.startsWith(`| ${name}`));
+])('the manual has the limits of the code: %s', (name, ...limits) => {
+  const row = ROWS.find((line) => line.startsWith(`| ${name}`));
   const numbers = row?.match(/\d[\d,]*/g)?.map((text) => Number(text.replaceAll(',', '')));
   expect(numbers).toEqual(expect.arrayContaining(limits));
 });

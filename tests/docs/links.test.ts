@@ -62,6 +62,13 @@ describe('each link of a Markdown page', () => {
     expect(broken).toEqual([]);
   });
 
+  test('leads to a heading of the changelog that the next release will not repeat', () => {
+    const shifting = [...pages.keys()]
+      .flatMap(linksOf)
+      .filter(({ target, anchor }) => target === 'CHANGELOG.md' && /^[a-z]+(?:-\d+)?$/.test(anchor ?? ''));
+    expect(shifting).toEqual([]);
+  });
+
   test('leads to a file of the package, if the page is in it', () => {
     // Packed without what was built, which takes long: no page links there.
     const folder = mkdtempSync(join(tmpdir(), 'barista-links-'));
@@ -102,6 +109,16 @@ test('each source file that a page of docs/ names exists', () => {
         .map(([, name]) => `${path}: ${name}`),
     );
   expect(missing).toEqual([]);
+});
+
+test('each of the ten promises names tests that exist', () => {
+  const [, ...promises] = pages.get('docs/start/promises.md').split(/^\d+\. /m);
+  expect(promises).toHaveLength(10);
+  for (const promise of promises) {
+    const tests = [...promise.matchAll(/`(\S+\.test\.ts)`/g)].map(([, name]) => `tests/${name}`);
+    expect(tests, promise).not.toEqual([]);
+    expect(tests.filter((path) => !files.includes(path))).toEqual([]);
+  }
 });
 
 test('each method that a page of docs/ names is in the file that it names', () => {

@@ -22,6 +22,7 @@ function sidebar() {
 
 /** The source files that pages link to. They are published as text, so that a browser shows them. */
 const sources = new Set();
+const asText = (path) => path.replace(/(?:\.txt)?$/, '.txt');
 
 /** The pages are written to be read in the repository. This points their links at the same content in the site. */
 function redirectLinks({ tokens, env }) {
@@ -33,7 +34,7 @@ function redirectLinks({ tokens, env }) {
       token.attrSet('href', indexed(path) + anchor);
     } else {
       sources.add(posix.join(posix.dirname(env.relativePath), path));
-      token.attrSet('href', `${path}.txt`);
+      token.attrSet('href', asText(path));
     }
   }
 }
@@ -55,7 +56,7 @@ export default {
     config: (markdown) => markdown.core.ruler.push('redirect-links', redirectLinks),
   },
   buildEnd() {
-    for (const path of sources) cpSync(join(ROOT, path), join(OUT, `${path}.txt`));
+    for (const path of sources) cpSync(join(ROOT, path), join(OUT, asText(path)));
   },
   // The search index is one large chunk, which is loaded for the first search.
   vite: { build: { chunkSizeWarningLimit: 2_000 } },

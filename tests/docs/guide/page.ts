@@ -26,6 +26,7 @@ const WITH_SERVERS = ['offline-pages.md', 'postgres.md', 'react-native.md'];
 export const PAGES: readonly Page[] = [
   readPage('quickstart', 'start'),
   readPage('application', 'start'),
+  readPage('porting', 'internals'),
   ...readdirSync(`${FOLDER}guide`)
     .filter((file) => !WITH_SERVERS.includes(file))
     .map((file) => readPage(file.slice(0, -'.md'.length))),

@@ -10,7 +10,7 @@ const BYTES = 1_500;
 const BEGUN_MS = 30_000;
 
 /** The seconds that a new replica takes to get 450 kB over a link of the given bytes per second. */
-function secondsFor(bytesPerSecond: number): number | null {
+function secondsFor(bytesPerSecond: number, delayMs = 20): number | null {
   const client = 'c1';
   const actions: PlannedAction[] = [
     { at: 0, action: { kind: 'roam', client, replica: '1' } },
@@ -19,7 +19,7 @@ function secondsFor(bytesPerSecond: number): number | null {
     }),
     ...(['1', '2'] as const).map((from): PlannedAction => {
       const to = from === '1' ? '2' : '1';
-      return { at: BEGUN_MS, action: { kind: 'pace', from, to, bytesPerSecond, delayMs: 20 } };
+      return { at: BEGUN_MS, action: { kind: 'pace', from, to, bytesPerSecond, delayMs } };
     }),
     { at: BEGUN_MS, action: { kind: 'join', replica: '2' } },
   ];
@@ -36,4 +36,8 @@ test.each(RATES)('a new replica catches up as fast as %i bytes a second allow', 
   const took = secondsFor(bytesPerSecond);
   expect(took).toBeGreaterThanOrEqual(Math.floor(needed));
   expect(took).toBeLessThanOrEqual(1.5 * needed + 5);
+});
+
+test('a new replica catches up over the slowest supported link: 2 kB/s, with 2 seconds of delay', () => {
+  expect(secondsFor(2_000, 2_000)).toBeGreaterThanOrEqual((WRITES * BYTES) / 2_000);
 });

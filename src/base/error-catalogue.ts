@@ -286,7 +286,7 @@ export const CATALOGUE = {
   },
   ERR_HISTORY: {
     when: 'A recorded history is empty, or has a truncated or invalid line.',
-    advice: 'Record it again, or fix the line. The format is in docs/reference/formats/recorded-history.md.',
+    advice: 'Record it again, or fix the line. The format is in docs/internals/formats/recorded-history.md.',
     several: true,
   },
   ERR_NO_CONTENT: {

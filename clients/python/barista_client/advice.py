@@ -60,7 +60,7 @@ ADVICE: Mapping[str, str] = {
     "ERR_INVALID_LINK": "Link two different replicas, or a client and a replica.",
     "ERR_PAUSED": "Resume it first.",
     "ERR_OPTION": "Nothing was done. Correct the option: see docs/guide for the library, or --help for a command.",
-    "ERR_HISTORY": "Record it again, or fix the line. The format is in docs/reference/formats/recorded-history.md.",
+    "ERR_HISTORY": "Record it again, or fix the line. The format is in docs/internals/formats/recorded-history.md.",
     "ERR_NO_CONTENT": "Retry later: content replicates after its reference. If the replica or device that had it is lost, put the attachment again.",
     "ERR_CONTENT_MISMATCH": "Retry, and do not change a file while it is being uploaded.",
     "ERR_NO_ROOM": "Free some space, then put the attachment again. The key is unchanged, and other writes continue.",

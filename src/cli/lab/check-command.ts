@@ -19,7 +19,7 @@ export function addCheckCommand(program: Command, run: (request: CheckRequest) =
     .description(
       "Checks a recorded history of client operations and replica states against Barista's guarantees. " +
         '`barista sim` and `barista master` record one with --record FILE. The format is in ' +
-        'docs/reference/formats/recorded-history.md.',
+        'docs/internals/formats/recorded-history.md.',
     )
     .argument('<FILE>', 'the history; - for standard input')
     .addOption(proceduresOption())

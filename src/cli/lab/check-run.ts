@@ -54,7 +54,7 @@ async function checkStream(stream: Readable, merges: Merges): Promise<Verdict> {
   for await (const line of new ScriptBytes(stream, LINE_BYTES_MAX)) {
     if (line.kind === 'refused') {
       const { message } = line.error;
-      const advice = `${line.error.advice} The format is in docs/reference/formats/recorded-history.md.`;
+      const advice = `${line.error.advice} The format is in docs/internals/formats/recorded-history.md.`;
       const what = `the history cannot be read: line ${line.number}: ${message}`;
       throw new BaristaError('ERR_HISTORY', what, { cause: line.error, advice });
     }

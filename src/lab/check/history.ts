@@ -4,7 +4,7 @@ import type { TransactionEvent } from './transactions/events.js';
 
 /*
  * A recorded history: the clients' requests, their results, and the observed states of replicas. It has one JSON object
- * per line: the header, then the events in the order in which they ended. docs/reference/formats/recorded-history.md
+ * per line: the header, then the events in the order in which they ended. docs/internals/formats/recorded-history.md
  * describes the format.
  */
 

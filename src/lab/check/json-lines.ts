@@ -13,7 +13,7 @@ export function formatLine(line: Header | HistoryEvent): string {
 
 /** Advice for a file that has no history. */
 const RECORD =
-  '`barista sim --record FILE` records one; docs/reference/formats/recorded-history.md says how to record your own.';
+  '`barista sim --record FILE` records one; docs/internals/formats/recorded-history.md says how to record your own.';
 
 const OF_GROUP: ReadonlySet<string> = new Set(['groupChange', 'groupRead', 'transaction']);
 /** The lines that only a complete history has. */
@@ -102,7 +102,7 @@ export class HistoryReader {
     const advice =
       this.#header === null
         ? RECORD
-        : 'Fix the line, or record the history again: docs/reference/formats/recorded-history.md describes each line.';
+        : 'Fix the line, or record the history again: docs/internals/formats/recorded-history.md describes each line.';
     return new BaristaError('ERR_HISTORY', `line ${this.#lines} ${what}`, { cause, advice });
   }
 }

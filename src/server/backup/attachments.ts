@@ -12,7 +12,7 @@ import { type ContentStore, claimOf } from '../attachments/content-store.js';
 import { nameIn } from '../attachments/references.js';
 import { ATTACHMENTS_SECTION, unusable } from './sections.js';
 
-/* The section that holds the content of attachments. docs/reference/formats/backup.md describes it. */
+/* The section that holds the content of attachments. docs/internals/formats/backup.md describes it. */
 
 /** A key of 4 KiB may take six times as much in JSON. */
 const LINE_BYTES_MAX = 32 * 1024;

@@ -10,7 +10,7 @@ import { type ArchiveContents, checkArchive } from './postgres-archive.js';
 import { hasPrimaryRecord } from './primary-record.js';
 import { TarError } from './tar.js';
 
-/* The sections in which a backup holds attachments and the data of a group. docs/reference/formats/backup.md describes them. */
+/* The sections in which a backup holds attachments and the data of a group. docs/internals/formats/backup.md describes them. */
 
 export const MANIFEST_SECTION = 'group';
 export const STATE_SECTION = 'group/state';

@@ -10,7 +10,7 @@ import { readLimited } from '../../net/tls/limited-file.js';
 import { INVITATION_LABEL, type PemFile, readPem } from '../../net/tls/pem.js';
 
 /*
- * An invitation is a PEM file (docs/reference/formats/invitation.md), so it survives e-mail and text editors, and
+ * An invitation is a PEM file (docs/internals/formats/invitation.md), so it survives e-mail and text editors, and
  * serves as the replica's certificate file.
  */
 

@@ -88,7 +88,7 @@ describe('barista check', () => {
     expect({ status, out }).toEqual({ status: 2, out: '' });
     expect(error).toContain('barista: ERR_HISTORY: ');
     expect(error).toMatch(message);
-    expect(error).toContain('docs/reference/formats/recorded-history.md');
+    expect(error).toContain('docs/internals/formats/recorded-history.md');
   });
 
   test('says that a file is not there, or none was named', async () => {

@@ -58,8 +58,8 @@ describe('a history as JSON lines', () => {
     expect([...read.events]).toEqual(events);
   });
 
-  test('is as docs/reference/formats/recorded-history.md shows one', () => {
-    const text = readFileSync(new URL('../../../docs/reference/formats/recorded-history.md', import.meta.url), 'utf8');
+  test('is as docs/internals/formats/recorded-history.md shows one', () => {
+    const text = readFileSync(new URL('../../../docs/internals/formats/recorded-history.md', import.meta.url), 'utf8');
     const example = /```json\n([\s\S]*?)```/.exec(text)?.[1] ?? '';
     const report = checkHistory(parseHistory(example.split('\n')));
     expect(report).toMatchObject({ ok: true, reads: 2, writes: 1, states: 1 });
@@ -89,7 +89,7 @@ describe('a history as JSON lines', () => {
     expect(() => all.next()).toThrow(/^line 3 is not JSON, or is truncated: /);
   });
 
-  test('takes what docs/reference/formats/recorded-history.md describes', () => {
+  test('takes what docs/internals/formats/recorded-history.md describes', () => {
     for (const line of [WRITE, READ, STATE]) expect(wrong(line)).toBe('taken: 1');
     expect(wrong({ ...WRITE, repeated: true })).toBe('taken: 1');
     expect(wrong({ ...WRITE, outcome: 'unknown', end: null, replica: null, stamp: undefined })).toBe('taken: 1');

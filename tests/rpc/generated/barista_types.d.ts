@@ -1905,7 +1905,7 @@ declare class BundleSignature {
   }
 
 /**
- * A chunk of a named section of a backup (docs/reference/formats/backup.md).
+ * A chunk of a named section of a backup (docs/internals/formats/backup.md).
  */
 declare class SectionChunk {
     public name: string;

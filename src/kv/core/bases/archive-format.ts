@@ -7,7 +7,7 @@ import { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, stampOf, type Write } from '../model/write.js';
 
 /*
- * The storage holds nothing but writes, so each entry of the archive is encoded as one (docs/reference/formats/data-directory.md).
+ * The storage holds nothing but writes, so each entry of the archive is encoded as one (docs/internals/formats/data-directory.md).
  * The fields of such a write are only slots for the encoding, and it never leaves the archive.
  */
 

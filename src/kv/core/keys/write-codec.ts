@@ -8,7 +8,7 @@ import { listOf } from '../model/sequences.js';
 import type { AcceptStamp, Draft, Write } from '../model/write.js';
 import { boundOf, setBound } from '../model/write.js';
 
-/* A self-contained encoding of writes, for trails and staged pages (docs/reference/formats/data-directory.md). */
+/* A self-contained encoding of writes, for trails and staged pages (docs/internals/formats/data-directory.md). */
 
 const HAS_AFTER = 1;
 const HAS_OVER = 2;

@@ -1,5 +1,5 @@
 /*
- * The history lines of a group: its changes, and reads of its tree and keys. docs/reference/formats/recorded-history.md
+ * The history lines of a group: its changes, and reads of its tree and keys. docs/internals/formats/recorded-history.md
  * describes them.
  */
 

@@ -10,7 +10,7 @@ export interface ListRead {
   readonly items: readonly string[];
 }
 
-/** The history line of a transaction over lists. docs/reference/formats/recorded-history.md describes it. */
+/** The history line of a transaction over lists. docs/internals/formats/recorded-history.md describes it. */
 export interface TransactionEvent {
   readonly type: 'transaction';
   readonly client: string;

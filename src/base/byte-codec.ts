@@ -1,3 +1,5 @@
+import { TextCache } from './text-cache.js';
+
 /** The APIs used here that Node and browsers share. This module compiles without the types of either. */
 declare class TextEncoder {
   encode(text: string): Uint8Array;
@@ -17,6 +19,14 @@ let strictDecoder: TextDecoder | undefined;
 export function bytesOf(text: string): Uint8Array {
   encoder ??= new TextEncoder();
   return encoder.encode(text);
+}
+
+/** Encodes a number in decimal digits. `bytesOf` would allocate outside the heap, which takes microseconds. */
+export function digitsOf(number: number): Uint8Array {
+  const text = String(number);
+  const digits = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) digits[at] = text.charCodeAt(at);
+  return digits;
 }
 
 /** Writes an ASCII string to a buffer of the same length. If it is not ASCII, returns false and leaves garbage. */
@@ -291,14 +301,12 @@ function shortAsciiAt(bytes: Uint8Array, start: number, length: number): string 
   return String.fromCharCode(...codes);
 }
 
-const newTexts = (): string[] => new Array<string>(TEXT_CACHE_SLOTS).fill('');
-
 /** The cache and slab shared by single-use readers, for which allocating their own would cost more than the read. */
-const SHARED = { texts: /* @__PURE__ */ newTexts(), slab: /* @__PURE__ */ new Slab() };
+const SHARED = { texts: /* @__PURE__ */ new TextCache(TEXT_CACHE_SLOTS), slab: /* @__PURE__ */ new Slab() };
 
 /** Reads data that a ByteWriter wrote. Throws a RangeError beyond the end. */
 export class ByteReader {
-  readonly #texts: string[];
+  readonly #texts: TextCache;
   #bytes: Uint8Array = NO_BYTES;
   #at = 0;
   #end = 0;
@@ -306,7 +314,7 @@ export class ByteReader {
 
   /** Without `bytes`, creates a reusable reader (see `open`) with its own cache and slab. */
   constructor(bytes?: Uint8Array) {
-    const { texts, slab } = bytes === undefined ? { texts: newTexts(), slab: new Slab() } : SHARED;
+    const { texts, slab } = bytes === undefined ? { texts: new TextCache(TEXT_CACHE_SLOTS), slab: new Slab() } : SHARED;
     this.#texts = texts;
     this.#slab = slab;
     if (bytes !== undefined) this.open(bytes);
@@ -375,19 +383,11 @@ export class ByteReader {
     const length = this.number();
     const start = this.#take(length);
     if (length > CACHED_TEXT_BYTES_MAX) return this.#textAt(start);
-    const bytes = this.#bytes;
-    let hash = length;
-    for (let at = start; at < this.#at; at++) hash = (Math.imul(hash, 31) + (bytes[at] as number)) | 0;
-    const slot = (hash ^ (hash >>> 8)) & (TEXT_CACHE_SLOTS - 1);
-    const kept = this.#texts[slot] as string;
-    if (kept.length === length) {
-      let at = 0;
-      while (at < length && kept.charCodeAt(at) === bytes[start + at]) at++;
-      if (at === length) return kept;
-    }
+    const known = this.#texts.find(this.#bytes, start, length);
+    if (known !== undefined) return known;
+
     const text = this.#textAt(start);
-    // A string with as many characters as bytes is ASCII, so it can be compared directly with the bytes.
-    if (text.length === length && !text.includes('\ufffd')) this.#texts[slot] = text;
+    this.#texts.add(text, length);
     return text;
   }
 

@@ -10,8 +10,18 @@ export type ClientId = string & { readonly __brand: 'ClientId' };
  */
 export type Origin = string & { readonly __brand: 'Origin' };
 
+/** The last origin of each replica. Every message names origins, and V8 compares a string with itself by address. */
+const LAST_ORIGINS = /* @__PURE__ */ new Map<ReplicaId, { readonly incarnation: number; readonly origin: Origin }>();
+
 export function originOf(id: ReplicaId, incarnation: number): Origin {
-  return `${id}#${incarnation}` as Origin;
+  const known = LAST_ORIGINS.get(id);
+  if (known?.incarnation === incarnation) return known.origin;
+
+  // V8 interns the name of a property, and then also tells it from other origins by address.
+  const origin = Object.keys({ [`${id}#${incarnation}`]: true })[0] as Origin;
+  if (LAST_ORIGINS.size >= REPLICA_IDS_MAX) LAST_ORIGINS.clear();
+  LAST_ORIGINS.set(id, { incarnation, origin });
+  return origin;
 }
 
 /** Caches the replica id of each origin, which is needed for every message. */

@@ -89,7 +89,11 @@ export function writeSummary(writer: ByteWriter, summary: Summary, writeOrigin: 
 /** Throws a RangeError if the bytes are not a valid summary. */
 export function readSummary(reader: ByteReader, readOrigin: () => Origin): Summary {
   const below = (end: number): number => numberBelow(reader, end);
-  const list = <T>(read: () => T): T[] => Array.from({ length: below(ORIGINS_MAX + 1) }, read);
+  const list = <T>(read: () => T): T[] => {
+    const items: T[] = [];
+    for (let left = below(ORIGINS_MAX + 1); left > 0; left--) items.push(read());
+    return items;
+  };
   const stamp = (): Stamp => ({ origin: readOrigin(), acceptTime: reader.number() });
   const flags = below(FLAGS_END);
   const opaqueUpTo = reader.number();

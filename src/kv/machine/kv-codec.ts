@@ -1,4 +1,4 @@
-import { bytesOf, isBytes, type Slab, textOf } from '../../base/byte-codec.js';
+import { bytesOf, digitsOf, isBytes, type Slab, textOf } from '../../base/byte-codec.js';
 import { checkReads } from '../../base/checks.js';
 import { DEFAULT_LIMITS, TIME_MAX, TTL_MS_MAX } from '../../base/limits.js';
 import { exactUnder, nameOfExact } from './exact-procedures.js';
@@ -51,7 +51,7 @@ export function bodyOf(operation: KvOperation): Uint8Array {
     case 'delete':
       return NOTHING;
     case 'increment':
-      return bytesOf(String(operation.by));
+      return digitsOf(operation.by);
     case 'append':
       return operation.bytes;
     case 'setAdd':
@@ -70,7 +70,7 @@ export function bodyOf(operation: KvOperation): Uint8Array {
 }
 
 /** Shared, because every write that has lost its value decodes as a delete. */
-const DELETE: KvOperation = /* @__PURE__ */ Object.freeze({ kind: 'delete' });
+export const DELETE: KvOperation = /* @__PURE__ */ Object.freeze({ kind: 'delete' });
 
 function decode(stored: number, body: Uint8Array): KvOperation {
   const kind = stored as KindNumber;

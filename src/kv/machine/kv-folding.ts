@@ -1,4 +1,4 @@
-import { bytesOf, isBytes, sameBytes, textOf, utf8Length } from '../../base/byte-codec.js';
+import { bytesOf, digitsOf, isBytes, sameBytes, textOf, utf8Length } from '../../base/byte-codec.js';
 import { compareKeys } from '../../base/ids.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { Folding, Reading } from '../../base/state-machine.js';
@@ -15,6 +15,8 @@ export interface ProcedureFinder {
 
 const { valueBytesMax } = DEFAULT_LIMITS;
 const BUFFER_MIN = 64;
+const MINUS = 0x2d;
+const ZERO = 0x30;
 
 /** The current value, in the representation that suits the last operations. It is serialized on demand. */
 type Form =
@@ -130,7 +132,7 @@ export class KvFolding implements Folding<KvOperation, Uint8Array> {
       case 'bytes':
         return form.value;
       case 'number':
-        return bytesOf(String(form.value));
+        return digitsOf(form.value);
       case 'set':
         return bytesOf(JSON.stringify([...form.members].sort(compareKeys)));
       case 'buffer':
@@ -230,9 +232,18 @@ export class KvFolding implements Folding<KvOperation, Uint8Array> {
 export function integerOf(value: Uint8Array): number | null {
   // The longest number has a sign and sixteen digits.
   if (value.length > 17) return null;
-  const text = String.fromCharCode(...value);
-  const number = /^(0|-?[1-9]\d*)$/.test(text) ? Number(text) : Number.NaN;
-  return Number.isSafeInteger(number) ? number : null;
+  const start = value[0] === MINUS ? 1 : 0;
+  // Each number has one spelling, without leading zeros or a negative zero.
+  if (value.length === start || (value[start] === ZERO && value.length > 1)) return null;
+
+  let number = 0;
+  for (let at = start; at < value.length; at++) {
+    const digit = (value[at] as number) - ZERO;
+    if (digit < 0 || digit > 9) return null;
+    number = 10 * number + digit;
+  }
+  if (!Number.isSafeInteger(number)) return null;
+  return start === 1 ? -number : number;
 }
 
 /** The members of a JSON array of strings, in any order and spacing; null if the value is not one. */

@@ -6,7 +6,7 @@ import { DEFAULT_LIMITS, TIME_MAX, TTL_MS_MAX } from '../../base/limits.js';
 import type { StateMachine } from '../../base/state-machine.js';
 import { INEXACT_PROCEDURES } from './built-in-procedures.js';
 import { EXACT_PROCEDURES } from './exact-procedures.js';
-import { bodyOf, kindOf, kvOperationCodec } from './kv-codec.js';
+import { bodyOf, DELETE, kindOf, kvOperationCodec } from './kv-codec.js';
 import { dismissed, isPatch } from './kv-conflicts.js';
 import { editOf } from './kv-edits.js';
 import { fieldsOf } from './kv-fields.js';
@@ -141,7 +141,7 @@ function accepted(operation: KvOperation, after: (ms: number) => number, amongRe
 
 function emptied(operation: KvOperation): KvOperation {
   const hasValue = mayExpire(operation) || operation.kind === 'total';
-  if (!hasValue || operation.expires === undefined) return { kind: 'delete' };
+  if (!hasValue || operation.expires === undefined) return DELETE;
   return { ...operation, value: NO_BYTES };
 }
 

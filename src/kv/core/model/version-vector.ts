@@ -39,6 +39,8 @@ class OriginList {
 /** The arrays that every empty vector begins with. They are never changed. */
 const NO_ORIGINS = new OriginList([]);
 const NO_TIMES: number[] = [];
+/** The list of the last vector that began with one origin. A session keeps such a vector for each key. */
+let lastSingle = NO_ORIGINS;
 
 /**
  * The highest known accept time of each origin (Terry et al., SOSP 1995, section 4). An origin at time 0 is a member
@@ -227,6 +229,16 @@ export class VersionVector {
   }
 
   #add(origin: Origin, time: number): void {
+    // Pushing onto an empty array would reserve room for 17 entries.
+    if (this.size === 0) {
+      if (lastSingle.origins[0] !== origin) lastSingle = new OriginList([origin]);
+      this.#list = lastSingle;
+      this.#isListShared = true;
+      this.#times = [time];
+      this.#areTimesShared = false;
+      return;
+    }
+
     if (this.#isListShared) {
       this.#list = new OriginList([...this.#list.origins]);
       this.#isListShared = false;

@@ -1,3 +1,4 @@
+import { totalmem } from 'node:os';
 import { STORAGE_LIMITS } from '../disk/limits.js';
 import { CORE_LIMITS, type CoreLimits, TRANSFER_LIMITS } from '../kv/core/model/limits.js';
 import type { StorageTuning } from '../kv/storage/node/data-directory.js';
@@ -13,6 +14,7 @@ const MIB = 1024 * 1024;
 export const BUDGET_BYTES_MIN = 128_000_000;
 /** From this budget on, everything has its full size. */
 const FULL_BYTES = 1024 * MIB;
+const ASSUMED_BYTES_MAX = 4 * FULL_BYTES;
 
 /**
  * Returns the budget: the configured one, or else `constrained`, the limit of the process's cgroup. Undefined if there
@@ -47,10 +49,14 @@ export function storageTuningOf(budget: number | undefined): StorageTuning {
   };
 }
 
-/** Scales the caches of the core. The indexes of long histories also grow beyond a full budget, since rebuilding one is slow. */
-export function coreLimitsOf(budget: number | undefined): Partial<CoreLimits> {
+/**
+ * Scales the caches of the core. Rebuilding the index of a long history is slow, so those indexes also grow beyond a full
+ * budget. Without a budget, they are sized as for one of half the machine's memory, within limits.
+ */
+export function coreLimitsOf(budget: number | undefined, machineBytes = totalmem()): Partial<CoreLimits> {
+  const assumed = Math.min(Math.max(machineBytes / 2, FULL_BYTES), ASSUMED_BYTES_MAX);
   return {
-    longBytesMax: Math.round((CORE_LIMITS.longBytesMax * (budget ?? FULL_BYTES)) / FULL_BYTES),
+    longBytesMax: Math.round((CORE_LIMITS.longBytesMax * (budget ?? assumed)) / FULL_BYTES),
     foldedKeysMax: scaled(CORE_LIMITS.foldedKeysMax, budget),
     readingsBytesMax: scaled(CORE_LIMITS.readingsBytesMax, budget),
     heldBytesMax: scaled(TRANSFER_LIMITS.heldBytesMax, budget),

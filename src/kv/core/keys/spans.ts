@@ -1,41 +1,53 @@
 /** The number of writes that share a span, and its memory in bytes. */
 const SPAN_WRITES = 8;
-const SPAN_BYTES = 96;
+const SPAN_BYTES = 24;
 
 /** Records how far back writes refer, as ranges of accept times. Ranges are joined, so its answers are upper bounds. */
 export class Spans {
-  #spans: { from: number; to: number; writes: number }[] = [];
+  /** The first and the last accept time of each span. Objects would take four times the memory. */
+  #times: number[] = [];
+  /** The number of writes in the last span. */
+  #writes = 0;
 
   get size(): number {
-    return this.#spans.length;
+    return this.#times.length / 2;
   }
 
   get bytes(): number {
-    return SPAN_BYTES * this.#spans.length;
+    return SPAN_BYTES * this.size;
   }
 
   /** Notes that the write at `to` refers to writes from `from` on. */
   add(from: number, to: number): void {
-    const last = this.#spans.at(-1);
+    const times = this.#times;
+    const lastFrom = times.at(-2) ?? -1;
+    const lastTo = times.at(-1) ?? -1;
     // Only spans that overlap are joined. Otherwise two rare conflicts would tie all writes between them together.
-    if (last === undefined || from > last.to || (last.writes >= SPAN_WRITES && from > last.from)) {
-      this.#spans.push({ from, to, writes: 1 });
+    if (from > lastTo || (this.#writes >= SPAN_WRITES && from > lastFrom)) {
+      times.push(from, to);
+      this.#writes = 1;
       return;
     }
-    last.from = Math.min(last.from, from);
-    last.to = Math.max(last.to, to);
-    last.writes += 1;
+    times[times.length - 2] = Math.min(lastFrom, from);
+    times[times.length - 1] = Math.max(lastTo, to);
+    this.#writes += 1;
   }
 
   /** The last write that may refer to one up to `upTo`; `upTo` if no later one does. */
   lastReferring(upTo: number): number {
+    const times = this.#times;
     let end = upTo;
-    for (const { from, to } of this.#spans) if (from <= upTo && to > end) end = to;
+    for (let at = 0; at < times.length; at += 2) {
+      if ((times[at] as number) <= upTo) end = Math.max(end, times[at + 1] as number);
+    }
     return end;
   }
 
   /** Notes that no write before `first` is left. */
   trim(first: number): void {
-    if ((this.#spans[0]?.to ?? first) < first) this.#spans = this.#spans.filter(({ to }) => to >= first);
+    let count = 0;
+    while ((this.#times[count + 1] ?? first) < first) count += 2;
+    // Each step of compaction ends a few spans, and must not copy all the others.
+    if (count > this.#times.length / 8) this.#times = this.#times.slice(count);
   }
 }

@@ -159,6 +159,16 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     this.#record({ kind: 'remove', key, position, count });
   }
 
+  /** Logs a removal and an insertion, but shifts neither the history nor the run. */
+  exchange(write: Write<Op>, position: number): void {
+    this.onStored?.(write);
+    this.#registerOrigins(write);
+    this.#layers.splice(this.#layers.toChange(write.key), position, 1, [write]);
+    this.#layers.live.run(write.origin).exchange(write);
+    this.#append({ kind: 'remove', key: write.key, position, count: 1 });
+    this.#append({ kind: 'insert', write, position });
+  }
+
   settle(key: string, present: boolean): void {
     if (present) this.#registerExpiring(this.view(key).at(0) ?? null);
     this.#record({ kind: 'settle', key, present });

@@ -99,7 +99,7 @@ class LayerRun<Op> {
     // Copy the position: using the write itself would keep its value in memory after its removal.
     const position = { acceptTime, key };
     const { writes } = this;
-    // The core exchanges a write by removing it and inserting another with the same stamp, which overwrites the
+    // A replay exchanges a write by removing it and inserting another with the same stamp, which overwrites the
     // tombstone. If that write is removed too, the tombstone must return, or the table's run would keep the position.
     if (writes.get(position) === null) this.#replacing.add(nameOf(position));
     writes.set(position, write);
@@ -114,6 +114,15 @@ class LayerRun<Op> {
     // interrupted, may have stored it in the table's run already. Without a tombstone it would stay there for ever.
     if (isBelow || this.isPartlyStored) this.writes.set(position, null);
     else if (write !== null) this.writes.delete(position);
+  }
+
+  /** Like `remove` and `insert` at one position. If a lower level may have it, a later removal needs a tombstone. */
+  exchange(write: Write<Op>): void {
+    const position = { acceptTime: write.acceptTime, key: write.key };
+    const { writes } = this;
+    const { size } = writes;
+    writes.set(position, write);
+    if (writes.size > size || this.isPartlyStored) this.#replacing.add(nameOf(position));
   }
 
   /** Applies the changes of the layer above to this one. */

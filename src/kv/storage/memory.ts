@@ -90,6 +90,11 @@ export class MemoryStorage<Op> implements FlushedStorage<Op> {
     this.#forgetIfEmpty(key);
   }
 
+  exchange(write: Write<Op>, position: number): void {
+    this.#take(write.key, position, 1);
+    this.insert(write, position);
+  }
+
   settle(key: string, present: boolean): void {
     const [write = null] = this.#take(key, 0, 1);
     this.#replaceBase(key, present ? write : null);

@@ -197,7 +197,14 @@ export class PagedEntry<Op> implements KeyEntry<Op>, History<Op> {
   /** The index of the part that has this position; that of the last part for a position beyond it. */
   #indexOf(position: number): number {
     const last = this.#parts.length - 1;
-    return position >= this.#startOf(last) ? last : countBefore(last, (at) => (this.#ends[at] as number) <= position);
+    if (position >= this.#startOf(last)) return last;
+    let low = 0;
+    for (let high = last; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if ((this.#ends[middle] as number) <= position) low = middle + 1;
+      else high = middle;
+    }
+    return low;
   }
 
   /** The index of the last part that begins before this accept time; -1 if there is none. */
@@ -233,6 +240,15 @@ export function findIn<Op>(writes: readonly Write<Op>[], stamp: AcceptStamp): Wr
 /** Like `Array.splice`, for more items than a call takes as arguments. */
 export function spliceAll<T>(items: T[], position: number, count: number, added: readonly T[]): T[] {
   if (added.length === 0) return items.splice(position, count);
+  if (added.length === 1 && count === 1 && position < items.length) {
+    const removed = [items[position] as T];
+    items[position] = added[0] as T;
+    return removed;
+  }
+  if (added.length === 1 && position === items.length) {
+    items.push(added[0] as T);
+    return [];
+  }
   if (added.length === 1) return items.splice(position, count, added[0] as T);
   const rest = items.splice(position);
   for (const item of added) items.push(item);

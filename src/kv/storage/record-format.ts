@@ -12,7 +12,15 @@ import {
   writeSummary,
 } from '../../base/summary-codec.js';
 import { VersionVector } from '../core/model/version-vector.js';
-import { type AcceptStamp, boundOf, type Draft, setBound, type Write, withOperation } from '../core/model/write.js';
+import {
+  type AcceptStamp,
+  boundOf,
+  type Draft,
+  newWrite,
+  setBound,
+  type Write,
+  withOperation,
+} from '../core/model/write.js';
 import type { CompactionState, ReplicaState } from '../core/ports/state.js';
 import type { KeyEntry } from '../core/ports/storage.js';
 import type { EntryArena } from './entry-arena.js';
@@ -449,7 +457,7 @@ export class RecordFormat<Op> {
     const word = reader.number();
     if (word > KIND_WORD_MAX) throw new RangeError(`invalid write flags ${word}`);
     const operation = this.#codec.decode((word % PART) >>> 1, isShared ? reader.view() : reader.bytes());
-    const write: Draft<Op> = { origin, acceptTime, client, clientTime, key, operation };
+    const write: Draft<Op> = newWrite(origin, acceptTime, client, clientTime, key, operation);
     if ((word & RESUBMITTED) !== 0) write.resubmitted = true;
     if ((word & PART) !== 0) write.part = true;
     if ((word & KNOWS) !== 0) this.#readCausality(reader, write);

@@ -13,7 +13,6 @@ import {
 import {
   type AcceptStamp,
   boundOf,
-  type Causality,
   type Draft,
   hasMetadata,
   setBound,
@@ -235,22 +234,16 @@ class Packer {
   }
 }
 
-/** Adds the causality in `bytes` to the writes. */
-export function withPackedKnowledge(
-  writes: readonly Write<KvOperation>[],
-  bytes: Uint8Array,
-): readonly Write<KvOperation>[] {
-  const known = [...writes];
+/** Adds the causality in `bytes` to writes that were just decoded. */
+export function addPackedKnowledge(writes: readonly Draft<KvOperation>[], bytes: Uint8Array): void {
   const reader = new Reader(bytes);
   for (let index = 0; reader.bytes.remaining > 0; index++) {
     index += reader.number();
-    const write = known[index];
-    if (write === undefined) throw malformed(`causality for write ${index}, but there are only ${known.length} writes`);
-    const knowledge = reader.knowledge(write);
-    const left = knowledge.valueDropped ? { ...write, operation: kvMachine.emptied(write.operation) } : write;
-    known[index] = withCausality(left, knowledge);
+    const write = writes[index];
+    if (write === undefined)
+      throw malformed(`causality for write ${index}, but there are only ${writes.length} writes`);
+    reader.knowledge(write);
   }
-  return known;
 }
 
 class Reader {
@@ -261,15 +254,16 @@ class Reader {
     this.bytes = new ByteReader(bytes);
   }
 
-  knowledge({ acceptTime, client }: Write<unknown>): Causality {
+  knowledge(write: Draft<KvOperation>): void {
+    const { acceptTime, client } = write;
     const flags = this.number();
     if (flags < 1 || flags > FLAGS_MAX) throw malformed(`invalid causality flags ${flags}`);
-    const known: Pick<Draft<never>, keyof Causality> = {};
-    if ((flags & HAS_AFTER) !== 0) setBound(known, client, this.#timeBefore(acceptTime));
-    if ((flags & HAS_OVER) !== 0) known.over = this.#over(acceptTime);
-    if ((flags & HAS_OVER_TOO) !== 0) known.overToo = this.#overToo(acceptTime);
-    if ((flags & VALUE_DROPPED) !== 0) known.valueDropped = true;
-    return known;
+    if ((flags & HAS_AFTER) !== 0) setBound(write, client, this.#timeBefore(acceptTime));
+    if ((flags & HAS_OVER) !== 0) write.over = this.#over(acceptTime);
+    if ((flags & HAS_OVER_TOO) !== 0) write.overToo = this.#overToo(acceptTime);
+    if ((flags & VALUE_DROPPED) === 0) return;
+    write.operation = kvMachine.emptied(write.operation);
+    write.valueDropped = true;
   }
 
   summary(): Summary {

@@ -2,7 +2,8 @@ import { isUtf8 } from 'node:buffer';
 import { checkId } from '../../base/checks.js';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../base/ids.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
-import { marked, type Write } from '../../kv/core/model/write.js';
+import { TextCache } from '../../base/text-cache.js';
+import { marked, newWrite, type Write } from '../../kv/core/model/write.js';
 import { type KvOperation, kvOperationCodec } from '../../kv/machine/kv.js';
 import { FieldError, located, malformed } from '../../net/field-error.js';
 import { FRAME_BYTES_MAX, LIST_SIZE_MAX } from '../../net/limits.js';
@@ -15,6 +16,8 @@ import {
   WRITE_BYTES_MIN,
 } from './packed-format.js';
 
+/** Each batch of a busy peer names the same clients again. */
+const CHECKED_IDS = new TextCache(1_024);
 const { idBytesMax, keyBytesMax } = DEFAULT_LIMITS;
 const PUT = kvOperationCodec.kindOf({ kind: 'put', value: new Uint8Array() });
 const DELETE = kvOperationCodec.kindOf({ kind: 'delete' });
@@ -101,7 +104,7 @@ class PackedReader {
       const key = this.#key();
       field = 'operation';
       const operation = this.#operation();
-      const write: Write<KvOperation> = { origin, acceptTime, client, clientTime, key, operation };
+      const write = newWrite(origin, acceptTime, client, clientTime, key, operation);
       return flags === 0 ? write : marked(write, { resubmitted: flags % 2 === 1, part: flags >= PACKED_PART });
     } catch (thrown) {
       throw located(thrown, `.${field}`);
@@ -136,10 +139,14 @@ class PackedReader {
     const length = this.#number();
     if (length > idBytesMax) throw new FieldError('ERR_INVALID_ID', `too long: ${length} bytes (limit ${idBytesMax})`);
     const at = this.#take(length);
+    const known = CHECKED_IDS.find(this.#bytes, at, length);
+    if (known !== undefined) return known;
+
     if (!isUtf8(this.#bytes.subarray(at, at + length))) throw new FieldError('ERR_INVALID_ID', 'not valid UTF-8');
     const id = this.#bytes.toString('utf8', at, at + length);
     const error = checkId(id);
     if (error !== null) throw new FieldError(error.code, error.message);
+    CHECKED_IDS.add(id, length);
     return id;
   }
 

@@ -4,6 +4,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import { deflated, inflated } from '../../net/compression.js';
 import { type Codec, enumeration, structOf } from '../codec.js';
 import {
+  addPackedKnowledge,
   asSent,
   packDates,
   packExtensions,
@@ -12,7 +13,6 @@ import {
   packSummaries,
   withPackedDates,
   withPackedExtensions,
-  withPackedKnowledge,
   withPackedSpared,
   withPackedSummaries,
 } from './packed-knowledge.js';
@@ -72,8 +72,8 @@ export const packedWrites: Codec<readonly Write<KvOperation>[]> = {
     const plain = readPackedWrites(compression === 'deflate' ? inflated(bytes) : bytes);
     const dated = dates === null ? plain : withPackedDates(plain, dates);
     const writes = spared === null ? dated : withPackedSpared(dated, spared);
-    const knowing = known === null ? writes : withPackedKnowledge(writes, known);
-    const bases = summaries === null ? knowing : withPackedSummaries(knowing, summaries);
+    if (known !== null) addPackedKnowledge(writes, known);
+    const bases = summaries === null ? writes : withPackedSummaries(writes, summaries);
     return trails === null ? bases : withPackedExtensions(bases, trails);
   },
   write: (writer, writes) => {

@@ -224,6 +224,10 @@ class Mirror implements ReplicaStorage<KvOperation> {
     this.#storage.remove(key, position, count);
     this.memory.remove(key, position, count);
   }
+  exchange(write: Write<KvOperation>, position: number): void {
+    this.#storage.exchange(write, position);
+    this.memory.exchange(write, position);
+  }
   base(key: string): Write<KvOperation> | null {
     return this.#storage.base(key);
   }

@@ -64,7 +64,10 @@ export const KEEPS_NO_OWN_WRITES = 1;
 export function ownWritesKeptUpTo<Op>(write: Write<Op>, order: StampOrder): number {
   let upTo = write.keepsOwnWritesUpTo ?? 0;
   if (write.overToo === undefined) return upTo;
-  for (const { acceptTime } of precedingOperationsOf(write, order)) upTo = Math.max(upTo, acceptTime);
+  const { over } = write;
+  for (const stamp of write.overToo) {
+    if (stamp.acceptTime > upTo && (over === undefined || order(stamp, over) > 0)) upTo = stamp.acceptTime;
+  }
   return upTo;
 }
 

@@ -8,10 +8,11 @@ import { type AcceptStamp, hasSameStamp, isMoved, stampOf, type Write } from '..
 import { ClientTable } from './client-table.js';
 import { writeAt } from './key-history.js';
 import { hasLargeValue } from './pruning.js';
+import { RepeatWriters } from './repeat-writers.js';
 import { Spans } from './spans.js';
 
 /* The memory of an empty index, and of each origin and listed write in it, in bytes. */
-const INDEX_BYTES = 1_792;
+const INDEX_BYTES = 2_048;
 const ORIGIN_BYTES = 64;
 const LISTED_BYTES = 256;
 
@@ -35,6 +36,9 @@ export class HistoryIndex<Op, Value> {
   hasTtl = false;
   /** True if a write was moved or withdraws its copies, which may then be at any distance. */
   hasFarCopies = false;
+  /** False if no write is of a device. */
+  hasDevices = false;
+  readonly #repeatWriters = new RepeatWriters();
   readonly #history: () => History<Op>;
   readonly #rules: KeyRules<Op, Value>;
   /** The stamps by client time, in order, of the clients for which `clients` could not answer. */
@@ -65,7 +69,7 @@ export class HistoryIndex<Op, Value> {
   get bytes(): number {
     const lists =
       LISTED_BYTES * (this.#listed.size + this.#listedWrites) + this.#overwriting.bytes + this.#replacing.bytes;
-    return INDEX_BYTES + this.clients.bytes + ORIGIN_BYTES * this.latest.size + lists;
+    return INDEX_BYTES + this.clients.bytes + this.#repeatWriters.bytes + ORIGIN_BYTES * this.latest.size + lists;
   }
 
   /** True if most spans are of writes that were pruned since, so that a new index would be much smaller. */
@@ -82,6 +86,7 @@ export class HistoryIndex<Op, Value> {
 
   removed(write: Write<Op>): void {
     this.clients.remove(write);
+    this.#repeatWriters.removed(write);
     this.#count(write, -1);
     const times = this.#listed.size === 0 ? undefined : this.#listed.get(write.client);
     if (times === undefined) return;
@@ -111,6 +116,12 @@ export class HistoryIndex<Op, Value> {
   /** No write of another client has a higher accept time. */
   lastOfOthers(client: ClientId): number {
     return client === this.#run.client ? this.#run.lastOfOthers : this.#run.last;
+  }
+
+  /** See `RepeatWriters.positions`. Null also if the other clients' writes can affect pruning. */
+  positionsOfWriters(from: number): readonly number[] | null {
+    if (this.lastOperation > 0 || this.hasDevices || this.hasFarCopies) return null;
+    return this.#repeatWriters.positions(this.#history(), this.clients, from);
   }
 
   /** All writes of the client, in order. */
@@ -156,6 +167,8 @@ export class HistoryIndex<Op, Value> {
     const times = this.#listed.size === 0 ? undefined : this.#listed.get(client);
     if (times !== undefined) this.#list(times, write);
     const isBlind = machine.isBlind(operation);
+    this.hasDevices ||= isDeviceClient(client);
+    if (isBlind) this.#repeatWriters.added(write, own);
     // A patch may take the fields of any earlier one, and any earlier write may overrule that of a device.
     if (isBlind ? isDeviceClient(client) : machine.isPatch(operation)) this.#overwriting.add(0, acceptTime);
     else this.#notePredecessors(write, previous);

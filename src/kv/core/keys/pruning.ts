@@ -177,48 +177,63 @@ interface Covered<Op> {
   readonly by: Write<Op>;
 }
 
+/** The part of a history in which new writes may have replaced others. */
+export interface PruningScope {
+  /** The writes from this accept time on are new. */
+  readonly from: number;
+  /** They replace no write before this accept time. */
+  readonly since: number;
+  /** The positions, descending, of the new writes and all others of their clients; null to visit every write. */
+  readonly positions: readonly number[] | null;
+}
+
 /**
- * Finds the writes, from the accept time `since` on, that are replaced by new writes at or after `from`. `positions`
- * are their positions, descending. `unclaimed` is the accept time of the first new write that `seen` does not cover. A
- * batch part that was replaced earlier is not returned again.
+ * Finds the writes that new writes have made unnecessary, and returns their `positions`, descending.
+ *
+ * The rule: a put or delete replaces the earlier ones of its own client. So the scan goes from the newest write to the
+ * oldest, remembers each client that has a new write, and collects the writes of that client which it meets afterwards.
+ *
+ * A new write replaces nothing while its transfer is unfinished. `unclaimed` is the accept time of the first such write,
+ * from which the caller must search again later.
  */
 export function replacedSince<Op, Value>(
   history: History<Op>,
-  from: number,
+  { from, since, positions }: PruningScope,
   log: Holdings,
   { machine, readings }: KeyRules<Op, Value>,
-  since = 0,
 ): { readonly positions: readonly number[]; readonly unclaimed: number | null } {
-  if (readings !== undefined) return { positions: [], unclaimed: null };
+  // A merge that reads other keys may need any earlier value, so a replica that allows those prunes nothing.
+  if (readings !== undefined) return { positions: NOTHING, unclaimed: null };
+
   const { seen, order } = log;
-  const only = history.at(-1);
-  if (only === undefined || history.length === 1) {
-    const isNew = only !== undefined && only.acceptTime >= from && !seen.includes(only);
-    return { positions: [], unclaimed: isNew ? only.acceptTime : null };
-  }
   const byClient = new Map<ClientId, OwnSuccessors<Op>>();
   const covered: Covered<Op>[] = [];
   let unclaimed: number | null = null;
-  for (let at = history.length - 1; at >= 0; at--) {
+  for (let step = 0, steps = positions?.length ?? history.length; step < steps; step++) {
+    const at = positions?.[step] ?? steps - 1 - step;
     const write = history.at(at) as Write<Op>;
     const isAdded = write.acceptTime >= from;
-    const isClaimed = (): boolean => seen.includes(write);
-    if (isAdded && !isClaimed()) unclaimed = write.acceptTime;
+    if (isAdded && !seen.includes(write)) unclaimed = write.acceptTime;
     if ((!isAdded && byClient.size === 0) || write.acceptTime < since) break;
+
+    // An operation, such as an increment, has read the put before it. So no later put replaces anything before it.
     if (!machine.isBlind(write.operation)) {
-      // The puts before an operation are its input, and no later put replaces them.
       if (!isAdded) break;
       byClient.clear();
       continue;
     }
+
+    // The rule: a later write of the same client replaces this one.
     const own = byClient.get(write.client);
-    const successors = own === undefined || machine.isTotal(write.operation) ? NOTHING : [own.added, own.nearest];
-    const by = successors.find((later) => covers(later, write, order));
+    if (own === undefined && !isAdded) continue;
+    const by = own === undefined || machine.isTotal(write.operation) ? undefined : replacerOf(write, own, order);
     // A part of a batch stays until all parts are replaced. It was tried when an earlier write replaced it, and trying
     // it again with each later write on the key would only cost time.
     if (by !== undefined && (write.part !== true || write.clientTime >= (own?.reachedBefore ?? 0)))
       covered.push({ at, by });
-    if (!isClaimed()) continue;
+
+    // This write may in turn replace earlier ones, once it is claimed.
+    if (!seen.includes(write)) continue;
     if (isAdded && (own === undefined || reachOf(write) > reachOf(own.added))) {
       byClient.set(write.client, { added: write, nearest: write, reachedBefore: 0 });
     } else if (own !== undefined) {
@@ -226,7 +241,20 @@ export function replacedSince<Op, Value>(
       if (!isAdded) own.reachedBefore = Math.max(own.reachedBefore, reachOf(write));
     }
   }
+
+  // A replaced write may be the only proof that another client's write was overwritten knowingly. It then stays, or
+  // that other write would appear as a conflict.
+  if (covered.length === 0) return { positions: NOTHING, unclaimed };
   return { positions: withoutEvidence(covered.reverse(), history, log).reverse(), unclaimed };
+}
+
+function replacerOf<Op>(
+  write: Write<Op>,
+  { added, nearest }: OwnSuccessors<Op>,
+  order: StampOrder,
+): Write<Op> | undefined {
+  if (covers(added, write, order)) return added;
+  return covers(nearest, write, order) ? nearest : undefined;
 }
 
 /**
@@ -282,8 +310,9 @@ export function overwrittenSince<Op, Value>(
     if (later.acceptTime < from) break;
     const bound = boundOf(later);
     if (bound === undefined || !machine.isBlind(later.operation) || !isInCausalOrder(later)) continue;
+    const keptUpTo = ownWritesKeptUpTo(later, order);
     for (const stamp of predecessorsOf(later)) {
-      if (stamp.acceptTime > bound || stamp.acceptTime <= ownWritesKeptUpTo(later, order)) continue;
+      if (stamp.acceptTime > bound || stamp.acceptTime <= keptUpTo) continue;
       const write = writeAt(history, stamp, order);
       if (write === undefined || !hasLargeValue(write, rules) || order(write, later) >= 0) continue;
       positions ??= new Set();

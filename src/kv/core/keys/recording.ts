@@ -22,6 +22,7 @@ import {
   predecessorsOf,
   replaces,
 } from './causality.js';
+import type { HistoryIndex } from './history-index.js';
 import { positionOf } from './key-history.js';
 import { isOverrulable } from './overruling.js';
 import { type Holdings, hasLargeValue, isPruned } from './pruning.js';
@@ -67,6 +68,8 @@ interface Known<Op> extends Omit<Knowledge<Op>, 'history'> {
   readonly othersAfter?: number | undefined;
   /** True if the history may have large values for the write to release. */
   readonly releases?: boolean;
+  /** The index of a long history, which spares some scans. */
+  readonly index?: Pick<HistoryIndex<Op, unknown>, 'clients' | 'hasDevices'> | null;
 }
 
 /** The log that accepts the write. */
@@ -104,12 +107,14 @@ export function causalityOf<Op, Value>(
   const { over, operations, inherited, keepsOwnWritesUpTo } = isPatch
     ? { over: shown.over, operations: shown.operations, inherited: [], keepsOwnWritesUpTo: 0 }
     : recordsOf(log, known, shown, client, after);
-  const causality: Pick<Draft<Op>, keyof Causality> = {};
+  const causality: Pick<Draft<Op>, keyof Causality> = {
+    after: undefined,
+    over,
+    overToo: operations.length + inherited.length > 0 ? operations.concat(inherited) : undefined,
+    keepsOwnWritesUpTo: keepsOwnWritesUpTo > 0 ? keepsOwnWritesUpTo : undefined,
+  };
   // A patch always has a bound. One without it records no predecessors, and is taken to have seen all earlier patches.
   if (isPatch || (after > 0 && history.length > 0)) setBound(causality, client, Math.max(after, 1));
-  if (over !== undefined) causality.over = over;
-  if (operations.length + inherited.length > 0) causality.overToo = [...operations, ...inherited];
-  if (keepsOwnWritesUpTo > 0) causality.keepsOwnWritesUpTo = keepsOwnWritesUpTo;
   return causality;
 }
 
@@ -278,9 +283,10 @@ function isReplaced<Op, Value>(
   position: number,
   { machine, order }: KeyRules<Op, Value>,
 ): boolean {
+  const write = history.at(position) as Write<Op>;
   for (let at = position + 1; at < history.length; at++) {
     const later = history.at(at) as Write<Op>;
-    if (replaces(later, history.at(position) as Write<Op>, order) && machine.isBlind(later.operation)) return true;
+    if (replaces(later, write, order) && machine.isBlind(later.operation)) return true;
   }
   return false;
 }
@@ -307,13 +313,15 @@ function hasWon<Op, Value>(known: Known<Op>, position: number, rules: KeyRules<O
   const { history } = known;
   const { machine } = rules;
   const { client } = history.at(position) as Write<Op>;
-  for (let at = position + 1; at < history.length; at++) {
+  // Only the write of a device can be overruled.
+  for (let at = position + 1; known.index?.hasDevices !== false && at < history.length; at++) {
     const later = history.at(at) as Write<Op>;
     if (later.client !== client && isOverrulable(later, machine) && !known.takesEffect(at)) return true;
   }
   for (let at = position - 1; at >= Math.max(0, position - LOSER_LOOKBACK); at--) {
     const write = history.at(at) as Write<Op>;
-    if (!known.includes(write) || isReplaced(history, at, rules)) continue;
+    const isOnlyOfClient = known.index?.clients.get(write.client).count === 1;
+    if (!known.includes(write) || (!isOnlyOfClient && isReplaced(history, at, rules))) continue;
     // A device's write may be overruled here only by a write that other replicas have pruned.
     if (!known.takesEffect(at) && !isOverrulable(write, machine)) continue;
     if (write.valueDropped !== true && !isKnowinglyOverwritten(known, at, rules)) return true;

@@ -10,6 +10,7 @@ import {
   type Draft,
   dateOf,
   hasSameStamp,
+  newWrite,
   type StampOrder,
   stampOf,
   type Write,
@@ -70,7 +71,8 @@ export function withWrite<Op, Value>(
   const ofIncrement = isEffective ? 'sum' : 'other';
   const kind = typeof effect === 'number' ? ofIncrement : effect;
   const isSame = (summary.kind === 'none' || summary.kind === kind) && next.shares.every(isSafe);
-  return isSame ? { ...next, kind } : withoutSums(next);
+  if (!isSame) return withoutSums(next);
+  return next.kind === kind ? next : { ...next, kind };
 }
 
 /** Returns the summary of operations whose effects cannot be separated. */
@@ -90,13 +92,19 @@ export function withShare(
   hasRestarted?: KeyRules<never, never>['hasRestarted'],
 ): Summary {
   const { first = acceptTime, acceptTime: last = 0, sum = 0, restarts = [] } = shareOf(summary, origin) ?? {};
-  const others = summary.shares.filter((share) => share.origin !== origin);
   // The disk may have gone back before this run, and the sum must then be divided between the branches.
   const isRestart =
     last > 0 && last < acceptTime && (sum !== 0 || amount !== 0) && hasRestarted?.(origin, last, acceptTime) === true;
   const kept = isRestart ? [...restarts, { last, next: acceptTime, sum }].slice(-RESTARTS_MAX) : restarts;
   const share = { origin, first, acceptTime: Math.max(last, acceptTime), sum: sum + amount };
-  return { ...summary, shares: [...others, kept.length === 0 ? share : { ...share, restarts: kept }] };
+  const shares = summary.shares
+    .filter((other) => other.origin !== origin)
+    .concat(kept.length === 0 ? share : { ...share, restarts: kept });
+  if (summary.trail !== undefined) return { ...summary, shares };
+
+  // This runs for each compacted increment, and spreading an object would take most of that time.
+  const { anchor, repeats, kind, isSeeded, isInexact, opaqueUpTo } = summary;
+  return { anchor, shares, repeats, kind, isSeeded, isInexact, opaqueUpTo };
 }
 
 /** The stamp of the last write in a base. It follows the base's own if that write had no effect. */
@@ -242,7 +250,8 @@ export const REPEATS_MAX = 16;
 /** Builds a base that summarizes several writes, under the stamp, date, client and client time of the last. */
 export function totalOf<Op>(last: Write<Op>, operation: Op, summary: Summary, part: true | undefined): Write<Op> {
   const { origin, acceptTime, client, clientTime, key } = last;
-  const total: Draft<Op> = { origin, acceptTime, client, clientTime, key, operation, summary };
+  const total: Draft<Op> = newWrite(origin, acceptTime, client, clientTime, key, operation);
+  total.summary = summary;
   if (last.date !== undefined) total.date = last.date;
   if (part !== undefined) total.part = part;
   return total;

@@ -5,8 +5,7 @@ import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
 import type { OperationBytes } from '../../../base/state-machine.js';
 import { readExtension, readSummary, writeExtension, writeSummary } from '../../../base/summary-codec.js';
 import { listOf } from '../model/sequences.js';
-import type { AcceptStamp, Draft, Write } from '../model/write.js';
-import { boundOf, setBound } from '../model/write.js';
+import { type AcceptStamp, boundOf, type Draft, newWrite, setBound, type Write } from '../model/write.js';
 
 /* A self-contained encoding of writes, for trails and staged pages (docs/internals/formats/data-directory.md). */
 
@@ -149,7 +148,7 @@ export function decodeWrites<Op>(encoded: Uint8Array, codec: OperationBytes<Op>,
     const clientTime = bytes.number();
     const key = (flags & HAS_KEY) === 0 ? reference.key : bytes.uncachedText();
     const operation = codec.decode(bytes.number(), (flags & SHARES_BODY) === 0 ? bytes.bytes() : readShared());
-    const write: Draft<Op> = { origin, acceptTime, client, clientTime, key, operation };
+    const write: Draft<Op> = newWrite(origin, acceptTime, client, clientTime, key, operation);
     if ((flags & RESUBMITTED) !== 0) write.resubmitted = true;
     if ((flags & PART) !== 0) write.part = true;
     if ((flags & HAS_DATE) !== 0) write.date = within(bytes.number(), 1, TIME_MAX);

@@ -12,7 +12,14 @@ import { isSuperseded, yieldsTo } from '../keys/effects.js';
 import { foldHistory, positionOf, type ValueUnder } from '../keys/key-history.js';
 import { LongHistories } from '../keys/long-histories.js';
 import { isOverruledByBase, overruled, tombstoneOf } from '../keys/overruling.js';
-import { isEvidence, isPrunedOnArrival, overwrittenSince, replacedBatch, replacedSince } from '../keys/pruning.js';
+import {
+  isEvidence,
+  isPrunedOnArrival,
+  overwrittenSince,
+  type PruningScope,
+  replacedBatch,
+  replacedSince,
+} from '../keys/pruning.js';
 import { causalityOf } from '../keys/recording.js';
 import { isRepeat, isRetryOf, summaryOf, totalOf, withRepeat } from '../keys/summary.js';
 import { droppedAt, floorUnder, isFarRetry, needsReplay, trailBytesOf, unfold } from '../keys/trail.js';
@@ -30,6 +37,7 @@ import {
   type Write,
   type WriteId,
   withCausality,
+  withoutValue,
 } from '../model/write.js';
 import type { KeyEntry, ReplicaStorage } from '../ports/storage.js';
 import { AbandonedPages } from './abandoned-pages.js';
@@ -368,6 +376,7 @@ export class WriteLog<Op, Value> {
       takesEffect: (position: number): boolean => this.#takesEffectForReads(key, position),
       keptUpTo: Math.min(this.ledger.ownWritesKeptUpTo(write), acceptTime - 1),
       othersAfter: index === null ? undefined : Math.max(index.lastOperation, index.clients.get(write.client).last),
+      index,
       releases: history.length > 1 && this.#mayHaveLargeValue(key, history),
     };
     return withCausality(write, causalityOf(this, known, write, Math.min(after, acceptTime)));
@@ -397,27 +406,44 @@ export class WriteLog<Op, Value> {
     }
   }
 
-  /** Inserts a received write, unless it or its replacement is here. One far from the end is queued in `late`. */
+  /**
+   * Inserts a write that a peer has sent.
+   *
+   * Bayou's rule: a write that the replica lacks goes into the log at the position of its stamp, even if later writes
+   * are there already. The other steps recognize a write that only seems to be lacking, because the log is pruned and
+   * compacted, and because clients retry.
+   */
   #insertReceived(received: Write<Op>, receipt: Receipt, late: Map<string, Late<Op>>): void {
-    // A repair brings writes that are claimed and yet missing, so only the compacted ones are known to be here.
+    // The version vector says which writes are here. A repair brings writes that it covers but that went missing, so
+    // then only the compacted writes are skipped.
     const held = receipt.isRepair === true ? this.baseVector : this.seen;
     if (held.includes(received)) return;
+
     // A device may send a write to a second server at any time, also after the first copy was compacted everywhere.
+    // Inserting that copy would apply the operation twice.
     const isOfDevice = this.baseTime > 0 && isDeviceClient(received.client);
     if (isOfDevice && this.isCompactedCopy(received) && !this.precedesCopy(received)) return;
     const placed = isOfDevice ? this.#againstBase(received) : received;
+
+    // The rule: the stamp decides the position. The key is noted, to be pruned once the transfer is complete.
     const write = this.storage.view(placed.key).length > 0 ? this.#withValue(placed) : placed;
     const history = this.storage.view(write.key);
     if (history.length > 0) this.#noteReceived(write.key, write.acceptTime);
     const position = positionOf(history, write, this.order);
     const there = history.at(position);
     if (there !== undefined && this.order(there, write) === 0) {
-      // The local copy arrived without its value, and the write that overwrote it may never arrive.
+      // An interrupted transfer has delivered this write before. If it came without its value, it takes the value now,
+      // since the write that overwrote it may never arrive.
       if (there.valueDropped === true && write.valueDropped !== true) this.exchange(write, position);
       return;
     }
+
+    // The write's own client has overwritten it here, so it would be pruned at once.
     if (there !== undefined && this.#mayBeReplaced(write) && isPrunedOnArrival(this, history, position, write)) return;
+    // Another write has its stamp, or it is a retry of a compacted write. In both cases the one that came first stays.
     if (this.#isTaken(write) || (this.baseTime > 0 && !this.#checkAgainstBase(write, receipt))) return;
+
+    // An insertion far from the end shifts a long history. Such writes are queued in `late`, and inserted together.
     const queued = late.size === 0 ? undefined : late.get(write.key);
     if (queued !== undefined) {
       // The queued writes precede `write`, and are not in the history yet.
@@ -581,7 +607,9 @@ export class WriteLog<Op, Value> {
       if (left === 0) return true;
       left -= 1;
       this.#pruning.delete(key);
-      if (this.histories.mayHaveBlind(key)) this.#pruneKey(key, from, this.#replacedFrom(key, from));
+      if (!this.histories.mayHaveBlind(key)) continue;
+      const positions = this.histories.indexOf(key)?.positionsOfWriters(from) ?? null;
+      this.#pruneKey(key, { from, since: positions === null ? this.#replacedFrom(key, from) : 0, positions });
     }
     return false;
   }
@@ -692,10 +720,10 @@ export class WriteLog<Op, Value> {
     return there !== undefined && this.order(there, write) === 0 ? position : null;
   }
 
-  /** Prunes the writes, from the accept time `since` on, that claimed writes at or after `from` replace. */
-  #pruneKey(key: string, from: number, since: number): void {
+  /** Prunes the writes that the claimed ones among the new writes replace. */
+  #pruneKey(key: string, scope: PruningScope): void {
     if (!this.options.prunes()) return;
-    const { positions: places, unclaimed } = replacedSince(this.storage.view(key), from, this, this.rules, since);
+    const { positions: places, unclaimed } = replacedSince(this.storage.view(key), scope, this, this.rules);
     for (const position of places) {
       const write = this.storage.view(key).at(position) as Write<Op>;
       if (write.part !== true) {
@@ -709,7 +737,7 @@ export class WriteLog<Op, Value> {
       }
     }
     if (unclaimed !== null) this.#noteReceived(key, unclaimed);
-    this.#dropValues(key, from);
+    this.#dropValues(key, scope.from);
   }
 
   /** Drops the values that writes at or after `from` have permanently overwritten. */
@@ -721,7 +749,7 @@ export class WriteLog<Op, Value> {
     for (const position of positions) {
       const write = this.storage.view(key).at(position) as Write<Op>;
       this.pins.pruning(write);
-      this.exchange({ ...write, operation: this.rules.machine.emptied(write.operation), valueDropped: true }, position);
+      this.exchange(withoutValue(write, this.rules.machine.emptied(write.operation)), position);
     }
   }
 
@@ -743,8 +771,7 @@ export class WriteLog<Op, Value> {
     const isSame = former !== undefined && hasSameStamp(former, write);
     assert(isSame, 'invariant 11: a write keeps its accept time');
     this.options.beforeChange(write.key, null);
-    this.#storage.remove(write.key, position);
-    this.#storage.insert(write, position);
+    this.#storage.exchange(write, position);
     this.histories.exchanged(former, write, position);
     this.dependencies?.removed(former);
     this.conflicts.removed(write.key);
@@ -755,13 +782,18 @@ export class WriteLog<Op, Value> {
     assert(this.seen.includes(write), 'invariant 1: only claimed writes replace older ones');
     const isAlone = this.storage.view(write.key).length === 1;
     if (isAlone || !this.rules.machine.isBlind(write.operation) || !this.options.prunes()) return;
+
+    const { key, acceptTime: from, keepsOwnWritesUpTo: kept = 0 } = write;
+    const positions = this.histories.indexOf(key)?.positionsOfWriters(from) ?? null;
+    if (positions?.length === 1) return this.#dropValues(key, from);
+    if (positions !== null) return this.#pruneKey(key, { from, since: kept, positions });
+
     // A device's writes are batches, whose parts may stay long after they are replaced. Only the last is newly replaced.
     const isPrevious = (other: Write<Op>): boolean =>
       other.client === write.client && other.acceptTime < write.acceptTime;
     const previous = isDeviceClient(write.client) ? this.storage.history(write.key).findLast(isPrevious) : undefined;
     const first = previous?.acceptTime ?? this.histories.replacesFrom(write);
-    if (first !== write.acceptTime)
-      this.#pruneKey(write.key, write.acceptTime, Math.max(first, write.keepsOwnWritesUpTo ?? 0));
-    else this.#dropValues(write.key, write.acceptTime);
+    if (first !== from) this.#pruneKey(key, { from, since: Math.max(first, kept), positions });
+    else this.#dropValues(key, from);
   }
 }

@@ -1,4 +1,3 @@
-import { countBefore } from '../../../base/maps.js';
 import type { Write } from './write.js';
 
 /**
@@ -18,5 +17,11 @@ export interface History<Op> {
 /** The number of writes with a lower accept time. */
 export function countEarlier<Op>(history: History<Op>, acceptTime: number): number {
   if (history.countEarlier !== undefined) return history.countEarlier(acceptTime);
-  return countBefore(history.length, (at) => (history.at(at) as Write<Op>).acceptTime < acceptTime);
+  let low = 0;
+  for (let high = history.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if ((history.at(middle) as Write<Op>).acceptTime < acceptTime) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }

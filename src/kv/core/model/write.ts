@@ -32,7 +32,7 @@ export interface Write<Op> extends AcceptStamp {
    * For a session's write: it and its client's later ones follow this accept time wherever they are accepted. Absent:
    * 0.
    */
-  readonly after?: number;
+  readonly after?: number | undefined;
   /** For a device's write: the accept time at which the device made it (overruling.ts). */
   readonly madeAt?: number;
   /**
@@ -43,22 +43,58 @@ export interface Write<Op> extends AcceptStamp {
    * For a blind write or patch: the last blind write that it overwrote, if any. If it replaces that write, it inherits
    * that write's `over` instead (causality.ts).
    */
-  readonly over?: AcceptStamp;
+  readonly over?: AcceptStamp | undefined;
   /** Also overwritten: each origin's last change after `over`, and what the writes that it replaces overwrote. */
-  readonly overToo?: readonly AcceptStamp[];
+  readonly overToo?: readonly AcceptStamp[] | undefined;
   /** For a blind write: it does not replace its client's writes up to this accept time. Absent: 0. */
-  readonly keepsOwnWritesUpTo?: number;
+  readonly keepsOwnWritesUpTo?: number | undefined;
   /**
    * Set once the value was dropped, because it was knowingly overwritten or has expired. Its client and client time
    * stay for retries to yield to, and the expiry for late operations.
    */
-  readonly valueDropped?: true;
+  readonly valueDropped?: true | undefined;
   /** Set in a base that summarizes more than one put or delete. */
-  readonly summary?: Summary;
+  readonly summary?: Summary | undefined;
 }
 
 /** A write under construction. On Node.js 20, spreading an object and adding fields takes microseconds. */
 export type Draft<Op> = { -readonly [Field in keyof Write<Op>]: Write<Op>[Field] };
+
+/**
+ * Creates a write that has all common fields. If they were added on demand, writes would have dozens of hidden classes,
+ * and V8 would look up each field in a hash table.
+ */
+export function newWrite<Op>(
+  origin: Origin,
+  acceptTime: number,
+  client: ClientId,
+  clientTime: number,
+  key: string,
+  operation: Op,
+): Draft<Op> {
+  return {
+    origin,
+    acceptTime,
+    client,
+    clientTime,
+    key,
+    operation,
+    after: undefined,
+    over: undefined,
+    overToo: undefined,
+    keepsOwnWritesUpTo: undefined,
+    valueDropped: undefined,
+    summary: undefined,
+  };
+}
+
+/** Returns the write without its value. `emptied` is what remains of its operation. */
+export function withoutValue<Op>(write: Write<Op>, emptied: Op): Write<Op> {
+  const draft = copyOf(write, write);
+  draft.operation = emptied;
+  draft.valueDropped = true;
+  return draft;
+}
 
 /** The time of day at which a write was accepted. An operation finds a value expired if this has reached the expiry. */
 export function dateOf({ date, acceptTime }: Pick<Write<never>, 'date' | 'acceptTime'>): number {
@@ -81,7 +117,7 @@ interface Flags {
 /** Returns the write with these flags and its date, and no metadata. */
 export function marked<Op>(write: Write<Op>, { resubmitted, part }: Flags): Write<Op> {
   const { origin, acceptTime, client, clientTime, key, operation } = write;
-  const draft: Draft<Op> = { origin, acceptTime, client, clientTime, key, operation };
+  const draft: Draft<Op> = newWrite(origin, acceptTime, client, clientTime, key, operation);
   if (write.date !== undefined) draft.date = write.date;
   if (resubmitted) draft.resubmitted = true;
   if (part) draft.part = true;

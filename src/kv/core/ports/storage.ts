@@ -20,6 +20,8 @@ export interface ReplicaStorage<Op> {
   insertAll(key: string, writes: readonly Write<Op>[], positions: readonly number[]): void;
   /** Removes the write at `position` of the history of `key`, or `count` writes from there on. */
   remove(key: string, position: number, count?: number): void;
+  /** Like `remove` and `insert`, for a write with the same stamp. */
+  exchange(write: Write<Op>, position: number): void;
   /** The result of the compacted writes on `key`, as one write; null if they leave the key absent. */
   base(key: string): Write<Op> | null;
   /** Moves the first write of the history of `key` to its base. If `present` is false, the base is removed. */

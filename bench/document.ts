@@ -56,14 +56,18 @@ function headlines(quick: Result): string {
   return tableOf({ ...quick, rows: labels.map((label) => headline(quick, label)) });
 }
 
-/** The README's rates, rounded to two digits. */
+/** Barista's rate, rounded to two digits. */
+function about({ barista }: Row): string {
+  return Number(barista.replace(/\D/g, '')).toLocaleString('en', { maximumSignificantDigits: 2 });
+}
+
+/** The README's rates. */
 function throughput(quick: Result): string {
-  const about = (label: keyof typeof HEADLINES): string =>
-    Number(headline(quick, label).barista.replace(/\D/g, '')).toLocaleString('en', { maximumSignificantDigits: 2 });
-  const embedded = about('durable puts in process, 64 in flight');
-  const network = about('durable puts over the network, 64 in flight');
-  const group = about('puts in a group of three, 64 in flight');
-  return `about ${embedded} durable puts/s in process, ${network} over the network, and ${group} in a group of three`;
+  const replicated = resultOf('ycsb')?.rows.find(({ measure }) => measure === 'A, lasting sessions');
+  if (replicated === undefined) throw new Error('there is no result of YCSB A');
+  const alone = about(headline(quick, 'durable puts over the network, 64 in flight'));
+  const group = about(headline(quick, 'puts in a group of three, 64 in flight'));
+  return `about ${about(replicated)} requests/s on three durable replicas, half of them puts of 1 kB. With values of 100 bytes, one server takes ${alone} durable puts/s, and a group of three ${group}`;
 }
 
 /** The cores for the 100,000 rows a second of the scaling estimate. */

@@ -73,9 +73,11 @@ async function leaderOf(members: readonly Member[]): Promise<string> {
   throw new Error('the members of etcd found no leader');
 }
 
-/** A field of a message in Protocol Buffers, shorter than 128 bytes. */
+/** A field of a message in Protocol Buffers, shorter than 16 KiB. */
 function bytesField(number: number, bytes: Uint8Array): Buffer {
-  return Buffer.concat([Buffer.of((number << 3) | 2, bytes.length), bytes]);
+  const { length } = bytes;
+  const varint = length < 0x80 ? [length] : [(length & 0x7f) | 0x80, length >> 7];
+  return Buffer.concat([Buffer.of((number << 3) | 2, ...varint), bytes]);
 }
 
 function ask(session: ClientHttp2Session, method: string, fields: readonly Buffer[]): Promise<Buffer> {

@@ -23,7 +23,6 @@ const START_MS_MAX = 20_000;
 // --------------------------------------------------------------------------------------------------------------- Redis
 
 interface Redis extends KeyValuePeer {
-  readonly pid: number;
   call(...words: readonly string[]): Promise<void>;
 }
 
@@ -52,7 +51,6 @@ export async function startRedis(replicas = 0, valueBytes = VALUE_BYTES): Promis
   };
   await call('WAIT', String(replicas), '0');
   return {
-    pid: primary.child.pid as number,
     call,
     get: (key) => {
       const command = respCommand('GET', key);

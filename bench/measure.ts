@@ -15,6 +15,7 @@ export interface Row {
   /** Likewise, the 99th percentile of the latency, and the anonymous resident memory of the largest server. */
   readonly p99?: string;
   readonly memory?: string;
+  readonly disk?: string;
 }
 
 const HEADINGS: Required<Row> = {
@@ -25,6 +26,7 @@ const HEADINGS: Required<Row> = {
   cpu: 'CPU time',
   p99: '99th percentile',
   memory: 'Memory',
+  disk: 'Disk',
 };
 
 /** The headings and the cells of a table, without the columns that no row has. */

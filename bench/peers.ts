@@ -21,7 +21,7 @@ type Needs = Readonly<Record<string, readonly string[]>>;
 
 /** The servers and packages that each benchmark compares with. */
 const NEEDS: Needs = {
-  ycsb: ['redis-server'],
+  ycsb: ['redis-server', 'etcd'],
   durable: ['better-sqlite3'],
   network: ['redis-server', 'etcd', 'etcd3'],
   catchup: ['pouchdb-adapter-leveldb', 'yjs', 'loro-crdt', '@automerge/automerge'],

@@ -52,12 +52,7 @@ export interface PostgresPeers {
 
 /** Starts a group of three, and a plain primary with two standbys, of which one confirms each commit. */
 export async function startPostgresPeers(installation: Installation): Promise<PostgresPeers> {
-  const { port: replicated, server } = await startPlain(installation, 'primary');
-  const servers = [server];
-  for (const name of STANDBYS) {
-    const follows = { primary_conninfo: `host=127.0.0.1 port=${replicated} user=postgres application_name=${name}` };
-    servers.push((await startPlain(installation, name, follows, replicated)).server);
-  }
+  const { port: replicated, servers } = await startWithStandbys(installation);
   await query(replicated, `alter system set synchronous_standby_names = 'ANY 1 (${STANDBYS.join(', ')})'`);
   await query(replicated, 'select pg_reload_conf()');
   await untilStreaming(replicated);
@@ -70,6 +65,19 @@ export async function startPostgresPeers(installation: Installation): Promise<Po
     await Promise.all([killed(cluster, 'SIGTERM'), killed(relay), ...servers.map((one) => killed(one, 'SIGQUIT'))]);
   };
   return { ports, databases: [barista.direct, replicated], end };
+}
+
+/** Starts a plain primary with two standbys, and returns the primary's port. */
+export async function startWithStandbys(
+  installation: Installation,
+): Promise<{ readonly port: number; readonly servers: readonly ChildProcess[] }> {
+  const { port, server } = await startPlain(installation, 'primary');
+  const servers = [server];
+  for (const name of STANDBYS) {
+    const follows = { primary_conninfo: `host=127.0.0.1 port=${port} user=postgres application_name=${name}` };
+    servers.push((await startPlain(installation, name, follows, port)).server);
+  }
+  return { port, servers };
 }
 
 /** Measures the sides in alternating rounds, so that background load affects all equally. The first round warms up. */
@@ -98,9 +106,9 @@ async function query(port: number, text: string, options = ''): Promise<readonly
   return (await client.query(text).finally(() => client.end())).rows;
 }
 
-/** Waits until both standbys of a primary count for its commits, and stream over TCP. */
-async function untilStreaming(port: number): Promise<void> {
-  const streaming = "select from pg_stat_replication where sync_state = 'quorum' and client_addr is not null";
+/** Waits until both standbys of a primary stream over TCP. In the state `quorum`, they count for its commits. */
+export async function untilStreaming(port: number, state: 'quorum' | 'async' = 'quorum'): Promise<void> {
+  const streaming = `select from pg_stat_replication where sync_state = '${state}' and client_addr is not null`;
   for (
     const until = Date.now() + STREAMING_MS;
     (await query(port, streaming)).length < STANDBYS.length;

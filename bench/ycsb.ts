@@ -1,28 +1,20 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { seededRandom } from '../src/base/random.js';
 import { connect, type Session } from '../src/client/library.js';
-import { type Round, roundOf } from './cpu.js';
-import { startRedis } from './key-value-peers.js';
-import { inFlight, keyOf } from './load.js';
 import { isSelected, loneRow, median, type Row, report, roundsRow } from './measure.js';
 import { freshPath } from './scratch.js';
 import { compact, linkBoth, procBytes, type Server, startServer, statusOf } from './servers.js';
+import { BASELINES } from './ycsb-baselines.js';
+import { load, type Measured, run, type Store, storeOver, WORKERS, WORKLOADS } from './ycsb-loads.js';
 
-/*
- * YCSB's workloads A, B and F, and counters, through the library on three durable replicas. The baseline is Redis with two
- * replicas.
- */
+/* YCSB through the library on three durable replicas, beside three servers each of Redis, PostgreSQL and etcd. */
 
-const RECORDS = 10_000;
-const RECORD_BYTES = 1_000;
-const ZIPF_EXPONENT = 0.99;
-const WORKERS = 64;
 /** With these, a run compacts about as many writes as it makes, as a long one does with the defaults. */
 const COMPACT_MS = 4_000;
 const RETRY_WINDOW = '2s';
 const WARM_UP_MS = 5_000;
 const BARISTA_MS = 20_000;
-const REDIS_MS = 1_000;
+const BASELINE_MS = 2_000;
+const BASELINE_ROUNDS = 3;
 const TIMEOUT_MS = 60_000;
 
 /** Records the most CPU time that a server's main thread uses between two turns of its event loop, and sends it on SIGUSR2. */
@@ -31,55 +23,6 @@ const now = () => parseInt(readFileSync('/proc/thread-self/schedstat', 'utf8')) 
 let last = now(), longest = 0;
 setInterval(() => { const at = now(); longest = Math.max(longest, at - last); last = at; }, 2).unref();
 process.on('SIGUSR2', () => { process.send(longest); longest = 0; });`;
-
-interface Store {
-  get(key: string): Promise<unknown>;
-  put(key: string, value: string): Promise<unknown>;
-  increment(key: string): Promise<unknown>;
-}
-
-/** One request. `dice` is from 0 to 99. */
-type Workload = (store: Store, key: string, dice: number) => Promise<unknown>;
-
-const random = seededRandom(1);
-const record = (): string => String(random.below(2 ** 32)).padEnd(RECORD_BYTES, 'x');
-
-const WORKLOADS = {
-  A: (store, key, dice) => (dice < 50 ? store.get(key) : store.put(key, record())),
-  B: (store, key, dice) => (dice < 95 ? store.get(key) : store.put(key, record())),
-  F: (store, key, dice) => (dice < 50 ? store.get(key) : store.get(key).then(() => store.put(key, record()))),
-  counters: (store, key) => store.increment(`n${key}`),
-} satisfies Record<string, Workload>;
-
-/** Each key as often as its Zipfian weight, so that a uniform pick has that distribution. */
-const KEYS = Array.from({ length: RECORDS }, (_, rank) => {
-  // The popular keys are spread over the key space.
-  const key = keyOf((rank * 7_919) % RECORDS);
-  return new Array<string>(Math.round(4 * (RECORDS / (rank + 1)) ** ZIPF_EXPONENT)).fill(key);
-}).flat();
-
-interface Measured extends Round {
-  readonly p99Ms: number;
-}
-
-async function run(workload: Workload, storeOf: (worker: number) => Store, ms: number): Promise<Measured> {
-  const latencies: number[] = [];
-  const round = await roundOf(async () => {
-    const end = performance.now() + ms;
-    await inFlight(WORKERS, WORKERS, async (worker) => {
-      for (let start = performance.now(); start < end; start = performance.now()) {
-        await workload(storeOf(worker), KEYS[random.below(KEYS.length)] as string, random.below(100));
-        latencies.push(performance.now() - start);
-      }
-    });
-    return latencies.length;
-  });
-  return { ...round, p99Ms: Float64Array.from(latencies).sort()[Math.floor(0.99 * latencies.length)] as number };
-}
-
-function load(store: Store): Promise<void> {
-  return inFlight(RECORDS, WORKERS, (i) => store.put(keyOf(i), record()));
-}
 
 async function longestStall(servers: readonly Server[]): Promise<number> {
   const ask = ({ child }: Server) => new Promise<number>((resolve) => child.once('message', resolve).kill('SIGUSR2'));
@@ -111,14 +54,8 @@ async function ours({ name, isLasting, accepting }: Shape) {
   const clients = await Promise.all(
     endpoints.map((at) => connect({ endpoints: [at], timeoutMs: TIMEOUT_MS, attemptMs: TIMEOUT_MS })),
   );
-  const open = (worker: number): Store => {
-    const session = clients[worker % accepting]?.session({ timeoutMs: TIMEOUT_MS }) as Session;
-    return {
-      get: (key) => session.get(key),
-      put: (key, value) => session.put(key, value),
-      increment: (key) => session.increment(key, 1),
-    };
-  };
+  const open = (worker: number): Store =>
+    storeOver(clients[worker % accepting]?.session({ timeoutMs: TIMEOUT_MS }) as Session);
   const lasting = Array.from({ length: WORKERS }, (_, worker) => open(worker));
   const storeOf = isLasting ? (worker: number) => lasting[worker] as Store : open;
   await load(open(0));
@@ -138,49 +75,66 @@ async function ours({ name, isLasting, accepting }: Shape) {
   return { ...measured, bytes, stallMs };
 }
 
-const redis = await startRedis(2, RECORD_BYTES);
+type Load = Shape['name'];
 
-async function rowsOf(measure: string, shape: Shape): Promise<Row[]> {
-  if (typeof redis === 'string') return [loneRow(measure, new Map([['barista', [await ours(shape)]]]), redis)];
-  const store: Store = {
-    get: (key) => redis.call('GET', key),
-    put: (key, value) => redis.call('SET', key, value),
-    increment: (key) => redis.call('INCR', key),
-  };
-  const round = () => run(WORKLOADS[shape.name], () => store, REDIS_MS);
-  await load(store);
-  const theirs = [await round(), await round()];
-  const barista = await ours(shape);
-  theirs.push(await round(), await round());
-  const row: Row = {
-    ...roundsRow(
-      measure,
-      theirs.map(() => barista),
-      'redis',
-      theirs,
-    ),
-    p99: [barista.p99Ms, median(theirs.map(({ p99Ms }) => p99Ms))].map((ms) => `${ms.toFixed(1)} ms`).join(' / '),
-    memory: [barista.bytes, procBytes(redis.pid, 'RssAnon')]
-      .map((bytes) => `${Math.round(bytes / 1e6)} MB`)
-      .join(' / '),
-  };
-  if (barista.stallMs === null) return [row];
-  return [
-    row,
-    { measure: 'the longest stall in that run', barista: `${barista.stallMs.toFixed(0)} ms`, beside: '', ratio: '' },
-  ];
+/** By baseline, its rounds of each load that it supports, or the reason why it is unavailable. */
+async function theirs(loads: ReadonlySet<Load>): Promise<ReadonlyMap<string, ReadonlyMap<Load, Measured[]> | string>> {
+  const results = new Map<string, Map<Load, Measured[]> | string>();
+  // One runs at a time, because the CPU time of a round is that of all processes.
+  for (const [name, start] of Object.entries(BASELINES)) {
+    const baseline = await start();
+    const byLoad = new Map<Load, Measured[]>();
+    results.set(name, typeof baseline === 'string' ? baseline : byLoad);
+    if (typeof baseline === 'string') continue;
+
+    await load(baseline.store);
+    for (const each of loads) {
+      if (each === 'counters' && !baseline.hasCounters) continue;
+      const rounds: Measured[] = [];
+      while (rounds.length <= BASELINE_ROUNDS)
+        rounds.push(await run(WORKLOADS[each], () => baseline.store, BASELINE_MS));
+      // The first round warms up.
+      byLoad.set(each, rounds.slice(1));
+    }
+    await baseline.close();
+  }
+  return results;
 }
 
-const shapes = (Object.keys(WORKLOADS) as Shape['name'][]).flatMap((name) =>
-  [true, false].map((isLasting): Shape => ({ name, isLasting, accepting: 1 })),
-);
-shapes.push({ name: 'A', isLasting: false, accepting: 3 });
+function rowOf(measure: string, barista: Measured, name: string, rounds: readonly Measured[]): Row {
+  const p99 = [barista.p99Ms, median(rounds.map(({ p99Ms }) => p99Ms))].map((ms) => `${ms.toFixed(1)} ms`).join(' / ');
+  const repeated = rounds.map(() => barista);
+  return { ...roundsRow(measure, repeated, name, rounds), p99 };
+}
+
+function measureOf({ name, isLasting, accepting }: Shape): string {
+  const sessions = isLasting ? 'lasting sessions' : 'a session for each request';
+  return `${name}, ${sessions}${accepting > 1 ? ', at all three replicas' : ''}`;
+}
+
+const shapes = (Object.keys(WORKLOADS) as Load[])
+  .flatMap((name) => [true, false].map((isLasting): Shape => ({ name, isLasting, accepting: 1 })))
+  .concat({ name: 'A', isLasting: false, accepting: 3 })
+  .filter((shape) => isSelected(measureOf(shape)));
+const baselines = await theirs(new Set(shapes.map(({ name }) => name)));
 
 const rows: Row[] = [];
 for (const shape of shapes) {
-  const sessions = shape.isLasting ? 'lasting sessions' : 'a session for each request';
-  const measure = `${shape.name}, ${sessions}${shape.accepting > 1 ? ', at all three replicas' : ''}`;
-  if (isSelected(measure)) rows.push(...(await rowsOf(measure, shape)));
+  const measure = measureOf(shape);
+  const barista = await ours(shape);
+  const memory = `${Math.round(barista.bytes / 1e6)} MB`;
+  // The baselines have no sessions, so all but Redis appear once for each load.
+  for (const [name, results] of [...baselines].filter(([name]) => shape.isLasting || name === 'redis')) {
+    const rounds = typeof results === 'string' ? results : results.get(shape.name);
+    if (typeof rounds === 'string') rows.push(loneRow(measure, new Map([['barista', [barista]]]), rounds));
+    else if (rounds !== undefined) rows.push({ ...rowOf(measure, barista, name, rounds), memory });
+  }
+  if (barista.stallMs !== null)
+    rows.push({
+      measure: 'the longest stall in that run',
+      barista: `${barista.stallMs.toFixed(0)} ms`,
+      beside: '',
+      ratio: '',
+    });
 }
-if (typeof redis !== 'string') await redis.close();
 report('ycsb', rows);

@@ -35,6 +35,8 @@ interface AnswersParts extends ReadContext {
   readonly heard: () => Heard;
   /** Asks other replicas what they hold, because a caller waits for that. */
   readonly askNeighbours: () => void;
+  /** See `NoticePacer.hurry`. */
+  readonly hurryNotices: () => void;
 }
 
 /** Serves read-only calls: immediately, once the data is durable, or once the awaited data has arrived. */
@@ -165,6 +167,7 @@ export class Answers {
       const value = this.#core.reader.stateOf(stamp, this.#parts.heard());
       return { value, isEnough: value.holders.length >= holders && (value.stable || !stable) };
     };
+    if (budgetMs > 0) this.#parts.hurryNotices();
     const forget = this.awaited.add(request, poll);
     this.#wait(budgetMs, poll, (outcome) => {
       forget();

@@ -174,6 +174,7 @@ export class DriverParts {
       ...context,
       outage: () => this.outage.ofReads,
       heard: () => this.surveys.heard,
+      hurryNotices: () => this.eager.pacer.hurry(),
       askNeighbours: () => {
         const needsReports = this.answers.awaited.nextRound() || this.answers.awaitsEnded;
         this.eager.ask({ needsReports });

@@ -103,7 +103,7 @@ export class Driver implements Calls {
     // Neighbours are notified before the flush, which may block this thread: their requests can arrive meanwhile.
     if (reply.kind === 'accepted') {
       this.#accepted += 1;
-      eager.notify();
+      eager.pacer.accepted();
     }
     return reply;
   }

@@ -1,4 +1,4 @@
-import { type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { ORIGINS_MAX } from '../../base/limits.js';
 import type { UpdateNotice } from '../core/messages/messages.js';
 import type { SurveyNews } from '../core/messages/survey.js';
@@ -50,6 +50,15 @@ export class DuplicateSuppression {
     }
     // A neighbour that is no longer named could not be reached by the sender.
     for (const other of before?.told ?? []) if (!named.includes(other)) this.#neighbours.get(other)?.notify();
+  }
+
+  /**
+   * Records a pull from a neighbour, which also brings the writes that it has accepted since its last notice. Its next
+   * notice announces them to the others. If this replica did so first, they would pull the same writes from both.
+   */
+  pulled(from: Origin, seen: VersionVector): void {
+    const first = this.#notifying.get(replicaIdOf(from))?.first;
+    if (first?.has(from) === true) first.raise(from, seen.get(from));
   }
 
   /** Takes over the notices of an unreachable neighbour, and pulls from the replicas that it may have notified. */

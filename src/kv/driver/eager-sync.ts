@@ -8,6 +8,7 @@ import { pullAnnounced } from './announced.js';
 import type { Compactor } from './compactor.js';
 import { DuplicateSuppression } from './duplicate-suppression.js';
 import type { Link } from './link/link.js';
+import { NoticePacer } from './notice-pacer.js';
 import { isEager, REPORT_HOPS } from './settings.js';
 import type { StepContext } from './step-context.js';
 import type { SurveyHandler } from './survey-handler.js';
@@ -27,6 +28,7 @@ interface EagerSyncParts extends StepContext {
  * neighbours announce, and asks them on behalf of a waiting caller. It starts none unless `isEager` holds.
  */
 export class EagerSync {
+  readonly pacer: NoticePacer;
   readonly #parts: EagerSyncParts;
   readonly #duplicates: DuplicateSuppression;
   /** The part of a vector that the replica lacks; null if it lacks nothing. */
@@ -38,15 +40,27 @@ export class EagerSync {
   constructor(parts: EagerSyncParts) {
     this.#parts = parts;
     this.#duplicates = new DuplicateSuppression(parts.links);
+    this.pacer = new NoticePacer({ ...parts, isNotifying: () => this.#isNotifying(), notify: () => this.notify() });
   }
 
   close(): void {
     this.#cancelForward?.();
+    this.pacer.close();
   }
 
   /** Notifies the neighbours of new writes. */
   notify(): void {
     if (isEager(this.#parts.settings)) for (const link of this.#parts.links.values()) link.notify();
+  }
+
+  /** True if a notice is in flight to each neighbour that can be notified, and there is one. */
+  #isNotifying(): boolean {
+    let isAny = false;
+    for (const link of this.#parts.links.values()) {
+      if (link.isNotified && !link.isNotifying) return false;
+      isAny ||= link.isNotifying;
+    }
+    return isAny;
   }
 
   /** A step of a sync may write signed records again, under this replica's origin. They count as its own writes. */
@@ -111,6 +125,11 @@ export class EagerSync {
   /** Pulls the announced writes that no pull has delivered. */
   pullAnnounced(): void {
     pullAnnounced(this.#parts.links, this.#missing);
+  }
+
+  /** See `DuplicateSuppression.pulled`. */
+  pulled({ from, seen }: PullBatch<KvOperation>): void {
+    this.#duplicates.pulled(from, seen);
   }
 
   /** Records that a pull from `peer` has failed, so that other neighbours must deliver what it announced. */

@@ -22,7 +22,7 @@ type Batch = PullBatch<KvOperation>;
 interface RequesterParts extends StepContext {
   readonly answers: Pick<Answers, 'changed' | 'unflushed' | 'postponed'>;
   readonly compactor: Pick<Compactor, 'ask' | 'take' | 'takeComparison'>;
-  readonly eager: Pick<EagerSync, 'notify' | 'noteRelayed' | 'lost' | 'takeSurveys'>;
+  readonly eager: Pick<EagerSync, 'notify' | 'noteRelayed' | 'pulled' | 'lost' | 'takeSurveys'>;
   readonly incarnations: Pick<Incarnations, 'leaveIfCopied'>;
   readonly neighbours: Pick<Neighbours, 'noteMembers'>;
   readonly surveys: Pick<SurveyHandler, 'changed'>;
@@ -128,6 +128,7 @@ export class Requester {
     if (outcome.more && !outcome.fresh) return;
     upkeep.prune();
     if (!isEager(settings)) return;
+    if (link?.pulls.isAlternate === false) this.#parts.eager.pulled(batch);
     if (outcome.more) return this.#parts.eager.notify();
     this.#noteSynced(link, request, batch);
     if (outcome.fresh || wasBehind) this.#parts.eager.notify();

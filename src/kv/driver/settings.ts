@@ -4,6 +4,8 @@ export interface DriverSettings {
   readonly antiEntropyMs: number | null;
   /** False for purely periodic anti-entropy: the replica sends no update notices, and no event starts a pull. */
   readonly updateNotices: boolean;
+  /** The number of writes that arrive while update notices are in flight, before `NoticePacer` begins to pause. */
+  readonly unpacedWrites: number;
   /** The interval of heartbeats, which replace most pulls of an idle link; null: a link pulls once a period. */
   readonly heartbeatMs: number | null;
   /** How often to ask neighbours for stability reports and to compact stable writes; null: only on request. */
@@ -45,6 +47,7 @@ export interface DriverSettings {
 export const DEFAULT_SETTINGS: DriverSettings = {
   antiEntropyMs: null,
   updateNotices: true,
+  unpacedWrites: 64,
   heartbeatMs: null,
   compactMs: null,
   pullTimeoutMs: 2_000,

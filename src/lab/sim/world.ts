@@ -90,8 +90,11 @@ export class World {
     const { tieBreak, clock, retryWindowMs, history, antiEntropyMs, compactMs } = plan;
     const kept = history === 'whole' ? { history } : {};
     this.#terms = { protocol: PROTOCOL_VERSION, cluster: 'simulated', tieBreak, clock, retryWindowMs, ...kept };
+    const batchWritesMax = pickOf([2, 7, 50, 4_096], this.#random);
     const small = {
-      batchWritesMax: pickOf([2, 7, 50, 4_096], this.#random),
+      batchWritesMax,
+      // Simulated clients are too few to make a replica pause its notices often.
+      unpacedWrites: batchWritesMax === 7 ? 0 : DEFAULT_SETTINGS.unpacedWrites,
       batchBytesMax: pickOf([200, 5_000, 1024 * 1024], this.#random),
     };
     // Over a slow link small batches would consist mostly of vectors. There the link decides their size, as in

@@ -120,6 +120,11 @@ export class Link<Op> {
     return this.#notifier.isNotified;
   }
 
+  /** True while a notice is in flight. */
+  get isNotifying(): boolean {
+    return this.#notifier.isNotifying;
+  }
+
   /** The origin and vector that the peer last said it holds on disk; null if it never did. */
   get held(): readonly [Origin, VersionVector] | null {
     return this.#held;

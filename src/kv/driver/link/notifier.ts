@@ -38,6 +38,10 @@ export class Notifier {
     return !this.#silent;
   }
 
+  get isNotifying(): boolean {
+    return this.#telling;
+  }
+
   /** Notifies the neighbour, because the replica has or may have something new. */
   notify(): void {
     if (this.#silent) return;

@@ -1,4 +1,3 @@
-import { totalmem } from 'node:os';
 import { STORAGE_LIMITS } from '../disk/limits.js';
 import { CORE_LIMITS, type CoreLimits, TRANSFER_LIMITS } from '../kv/core/model/limits.js';
 import type { StorageTuning } from '../kv/storage/node/data-directory.js';
@@ -53,7 +52,7 @@ export function storageTuningOf(budget: number | undefined): StorageTuning {
  * Scales the caches of the core. Rebuilding the index of a long history is slow, so those indexes also grow beyond a full
  * budget. Without a budget, they are sized as for one of half the machine's memory, within limits.
  */
-export function coreLimitsOf(budget: number | undefined, machineBytes = totalmem()): Partial<CoreLimits> {
+export function coreLimitsOf(budget: number | undefined, machineBytes: number): Partial<CoreLimits> {
   const assumed = Math.min(Math.max(machineBytes / 2, FULL_BYTES), ASSUMED_BYTES_MAX);
   return {
     longBytesMax: Math.round((CORE_LIMITS.longBytesMax * (budget ?? assumed)) / FULL_BYTES),

@@ -1,3 +1,4 @@
+import { totalmem } from 'node:os';
 import type { Address } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Origin, originOf, type ReplicaId } from '../../base/ids.js';
@@ -98,7 +99,7 @@ function openDriver(
     openReplica: (peers) => {
       const core = new Replica({
         ...config,
-        limits: coreLimitsOf(options.memoryBytes),
+        limits: coreLimitsOf(options.memoryBytes, totalmem()),
         trust: control?.trust(),
         origin: origin(),
         peers,

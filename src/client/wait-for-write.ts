@@ -3,7 +3,7 @@ import type { AcceptStamp } from '../kv/core/model/write.js';
 import type { SecureDialer } from '../net/secure-dialer.js';
 import { EndpointPool } from './endpoint-pool.js';
 import { Deadline } from './session/arguments.js';
-import { waitUntil } from './session/replica-session.js';
+import { waitUntil } from './session/write-progress.js';
 
 /** How widely a write must be replicated. */
 export interface WriteGoal {

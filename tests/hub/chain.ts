@@ -8,7 +8,7 @@ import { expect, onTestFinished } from 'vitest';
 import { SILENT_LOG } from '../../src/base/log.js';
 import { promised } from '../../src/base/outcome.js';
 import { LocalRoute } from '../../src/client/session/local-route.js';
-import { openSession } from '../../src/client/session/replica-session.js';
+import { openSession } from '../../src/client/session/open-session.js';
 import { addSite } from '../../src/hub/admin.js';
 import { sendToFeed } from '../../src/hub/lists.js';
 import { openEngine } from '../../src/hub/open-engine.js';

@@ -59,7 +59,7 @@ export async function accepted({ at, timeoutMs, tls, goal }: ClientRequest, repl
   if (reply.kind === 'missing') throw missingWritesError(reply.missing);
   if (goal === null) return 0;
   const { waitForWrite } = await import('../../client/wait-for-write.js');
-  const { WRITE_SUCCEEDED } = await import('../../client/session/replica-session.js');
+  const { WRITE_SUCCEEDED } = await import('../../client/session/write-progress.js');
   try {
     await waitForWrite(at, secureDialer(tls), timeoutMs, reply.stamp, goal);
   } catch (thrown) {

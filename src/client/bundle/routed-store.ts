@@ -1,7 +1,7 @@
 import type { Group } from '../group/group.js';
 import { openGroup } from '../group/group-session.js';
 import type { Conflicts, ConflictsOptions, SessionOptions, Watch, WatchOptions } from '../session/calls.js';
-import { openConflicts, openSession, openWatch } from '../session/replica-session.js';
+import { openConflicts, openSession, openWatch } from '../session/open-session.js';
 import type { Route } from '../session/route.js';
 import type { Session, Sessions } from '../session/session.js';
 import type { ValueCodec } from '../session/value-codec.js';

@@ -7,7 +7,7 @@ import { TTL_MS_MAX } from '../../base/limits.js';
 import { promised } from '../../base/outcome.js';
 import { quoted } from '../../base/printable.js';
 import type { Attachments } from '../../client/session/attachments.js';
-import { openSession } from '../../client/session/replica-session.js';
+import { openSession } from '../../client/session/open-session.js';
 import type { Route } from '../../client/session/route.js';
 import type { AttachmentName, ReadAttachmentReply } from '../../kv/core/messages/attachment.js';
 import type { AttachmentService } from '../attachments/service.js';

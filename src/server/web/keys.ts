@@ -5,7 +5,7 @@ import { DEFAULT_LIMITS, TTL_MS_MAX } from '../../base/limits.js';
 import { quoted } from '../../base/printable.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { binary } from '../../client/session/binary-codec.js';
-import { openSession } from '../../client/session/replica-session.js';
+import { openSession } from '../../client/session/open-session.js';
 import type { Route } from '../../client/session/route.js';
 import type { Session } from '../../client/session/session.js';
 import { isUnder } from '../../device/protocol/values.js';

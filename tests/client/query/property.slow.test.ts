@@ -4,7 +4,7 @@ import { keyOf, listingOf, rankOf, resorted } from '../../../src/client/query/or
 import { Queries } from '../../../src/client/query/queries.js';
 import { json } from '../../../src/client/session/json-codec.js';
 import { LocalRoute } from '../../../src/client/session/local-route.js';
-import { openSession } from '../../../src/client/session/replica-session.js';
+import { openSession } from '../../../src/client/session/open-session.js';
 import { withAnswers } from '../../../src/kv/core/messages/calls.js';
 import { ReplicaSource } from '../../../src/server/query-source.js';
 import { World } from '../../device/world.js';

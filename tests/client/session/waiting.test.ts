@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { succeed } from '../../../src/base/outcome.js';
 import { LocalRoute } from '../../../src/client/session/local-route.js';
-import { openSession } from '../../../src/client/session/replica-session.js';
+import { openSession } from '../../../src/client/session/open-session.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { openReplica } from '../../../src/server/library.js';
 

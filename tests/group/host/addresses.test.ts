@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { AddressBook, membersOf } from '../../../src/group/host/address-book.js';
-import { GROUP_LIMITS } from '../../../src/group/host/host.js';
+import { GROUP_LIMITS } from '../../../src/group/host/limits.js';
 import { Reachability } from '../../../src/group/host/reachability.js';
 import { ORDER_NAMES } from '../../../src/group/raft/election-policy.js';
 import { IDS, SimMembers } from './sim-members.js';

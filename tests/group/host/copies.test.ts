@@ -3,7 +3,7 @@ import { SILENT_LOG } from '../../../src/base/log.js';
 import { promised, succeed } from '../../../src/base/outcome.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { NO_GROUP } from '../../../src/group/host/calls.js';
-import { GROUP_LIMITS } from '../../../src/group/host/host.js';
+import { GROUP_LIMITS } from '../../../src/group/host/limits.js';
 import { ServedGroup } from '../../../src/group/host/served-group.js';
 import { systemClock, systemTimers } from '../../../src/net/system.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';

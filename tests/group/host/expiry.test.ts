@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { GROUP_LIMITS } from '../../../src/group/host/host.js';
+import { GROUP_LIMITS } from '../../../src/group/host/limits.js';
 import { encodeCommand } from '../../../src/group/machine/group-codec.js';
 import { encodeMessages } from '../../../src/group/raft/message-codec.js';
 import { Hosts } from './hosts.js';

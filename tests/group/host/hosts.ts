@@ -3,7 +3,8 @@ import { BaristaError } from '../../../src/base/errors.js';
 import { fail, unwrap } from '../../../src/base/outcome.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { GroupLog } from '../../../src/group/host/group-log.js';
-import { GROUP_LIMITS, GroupHost } from '../../../src/group/host/host.js';
+import { GroupHost } from '../../../src/group/host/host.js';
+import { GROUP_LIMITS } from '../../../src/group/host/limits.js';
 import { FaultyDirectory } from '../../../src/lab/sim/disk/faulty-directory.js';
 
 const LIMITS = {

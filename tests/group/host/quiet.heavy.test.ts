@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { GROUP_LIMITS } from '../../../src/group/host/host.js';
+import { GROUP_LIMITS } from '../../../src/group/host/limits.js';
 import { ORDER_NAMES } from '../../../src/group/raft/election-policy.js';
 import { IDS, SimMembers } from './sim-members.js';
 

@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import { originOf } from '../../../src/base/ids.js';
 import { unwrap } from '../../../src/base/outcome.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { GROUP_LIMITS } from '../../../src/group/host/host.js';
+import { GROUP_LIMITS } from '../../../src/group/host/limits.js';
 import { DEFAULT_SETTINGS } from '../../../src/kv/driver/settings.js';
 import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { GROUP_LIMITS } from '../../../src/group/host/host.js';
+import { GROUP_LIMITS } from '../../../src/group/host/limits.js';
 import { IDS, SimMembers } from './sim-members.js';
 
 const KEYS = 30;

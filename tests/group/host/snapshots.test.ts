@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { unwrap } from '../../../src/base/outcome.js';
-import { GROUP_LIMITS } from '../../../src/group/host/host.js';
+import { GROUP_LIMITS } from '../../../src/group/host/limits.js';
 import { encodeCommand } from '../../../src/group/machine/group-codec.js';
 import { Hosts } from './hosts.js';
 

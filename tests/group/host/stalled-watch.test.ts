@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { unwrap } from '../../../src/base/outcome.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { GROUP_LIMITS } from '../../../src/group/host/host.js';
+import { GROUP_LIMITS } from '../../../src/group/host/limits.js';
 import { ORDER_NAMES } from '../../../src/group/raft/election-policy.js';
 import { MemberCalls } from '../../../src/lab/sim/group/member-calls.js';
 import { IDS, SimMembers } from './sim-members.js';

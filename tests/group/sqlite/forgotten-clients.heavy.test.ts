@@ -5,7 +5,7 @@ import { GroupAdmin } from '../../../src/client/group/group-admin.js';
 import { openGroup } from '../../../src/client/group/group-session.js';
 import { connect } from '../../../src/client/library.js';
 import { SqlConnection } from '../../../src/client/sql/sql-connection.js';
-import { GROUP_LIMITS } from '../../../src/group/host/host.js';
+import { GROUP_LIMITS } from '../../../src/group/host/limits.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
 import { openReplica } from '../../../src/server/library.js';
 

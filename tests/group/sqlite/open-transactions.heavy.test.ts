@@ -3,7 +3,7 @@ import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/library.js';
-import { GROUP_LIMITS } from '../../../src/group/host/host.js';
+import { GROUP_LIMITS } from '../../../src/group/host/limits.js';
 import { openReplica } from '../../../src/server/library.js';
 
 /* Transactions that stay open for seconds. An election would roll them back, so the members are slow to start one. */

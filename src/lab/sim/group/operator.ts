@@ -1,6 +1,6 @@
 import { pickOf, type Random } from '../../../base/random.js';
 import type { GroupMember, GroupStatus } from '../../../group/host/calls.js';
-import { GROUP_LIMITS, type GroupLimits } from '../../../group/host/host.js';
+import { GROUP_LIMITS, type GroupLimits } from '../../../group/host/limits.js';
 import { CACHED_BYTES_MAX } from '../../../group/machine/sql-state.js';
 import type { MemberNumber, MemberRole } from '../../../group/raft/entry.js';
 import type { Recorder } from '../recorder.js';

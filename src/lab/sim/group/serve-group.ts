@@ -2,7 +2,7 @@ import type { Address } from '../../../base/address.js';
 import { type Log, SILENT_LOG } from '../../../base/log.js';
 import { succeed } from '../../../base/outcome.js';
 import type { Random } from '../../../base/random.js';
-import type { GroupLimits } from '../../../group/host/host.js';
+import type { GroupLimits } from '../../../group/host/limits.js';
 import type { GroupDatabases, GroupDisk } from '../../../group/host/ports.js';
 import { ServedGroup } from '../../../group/host/served-group.js';
 import type { OrderName } from '../../../group/raft/election-policy.js';

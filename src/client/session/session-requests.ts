@@ -1,0 +1,82 @@
+import { BaristaError } from '../../base/errors.js';
+import type { MissingReply } from '../../kv/core/messages/missing.js';
+import type { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { Session as Needs } from '../../kv/core/sessions/session.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { checkedMs, Deadline, pause } from './arguments.js';
+import type { CallOptions, Missing, OnMissing, SessionOptions, Stamp } from './calls.js';
+import { REPEAT_MS, SLICE_MS } from './limits.js';
+import type { Ask, AskOptions, Pin, Route } from './route.js';
+
+const ON_MISSING: readonly OnMissing[] = ['wait', 'try-another', 'report'];
+
+type Defaults = Required<Pick<SessionOptions, 'timeoutMs' | 'onMissing' | 'waitMs' | 'retryAt'>>;
+
+/** Sends a session's requests over a route, and handles a replica that lacks writes which the session needs. */
+export class SessionRequests {
+  readonly route: Route;
+  /** The protocol's session, which tracks what has been read and written. */
+  readonly needs: Needs<KvOperation>;
+  readonly defaults: Defaults;
+
+  constructor(route: Route, needs: Needs<KvOperation>, defaults: Defaults) {
+    this.route = route;
+    this.needs = needs;
+    this.defaults = defaults;
+  }
+
+  /** Repeats a request according to `onMissing`, until it is served or times out. */
+  async serve<T extends { readonly kind: string }>(
+    what: string,
+    options: CallOptions,
+    ask: Ask<T>,
+    how: Omit<AskOptions<T>, 'what' | 'deadline' | 'isEnough'> = {},
+  ): Promise<T> {
+    const deadline = new Deadline(options.timeoutMs ?? this.defaults.timeoutMs, options.signal);
+    const onMissing = checkedOnMissing(options.onMissing ?? this.defaults.onMissing);
+    const waitMs = checkedMs('waitMs', options.waitMs ?? this.defaults.waitMs);
+
+    const request = { what, deadline, ...how };
+    if (onMissing === 'report') return this.route.ask(ask, request);
+    const another = { isEnough: (reply: T) => reply.kind !== 'missing', ...request };
+    if (onMissing === 'try-another') return this.route.ask(ask, another);
+
+    const until = performance.now() + waitMs;
+    for (let waits = 0; ; waits++) {
+      // A watch may switch to another replica immediately.
+      const reply = await this.route.ask(ask, how.isWatch === true ? another : request);
+      if (!isMissing(reply) || reply.lost === true) return reply;
+      const leftMs = until - performance.now();
+      if (leftMs <= 0) return reply;
+      deadline.check(what);
+      // A replica may hold the writes, and so end each wait immediately, but still be unable to serve the request. An
+      // embedded one replies within the same turn, so without a pause it would never receive what it needs.
+      if (waits > 0) await pause(what, deadline, Math.min(leftMs, REPEAT_MS));
+      const budgetMs = Math.min(leftMs, deadline.leftMs, SLICE_MS);
+      await this.#waitFor(reply.missing, Math.ceil(budgetMs), deadline, how.pin);
+    }
+  }
+
+  #waitFor(needs: VersionVector, budgetMs: number, deadline: Deadline, pin: Pin | undefined): Promise<unknown> {
+    return this.route.ask((connection, timeoutMs, done) => connection.holds({ needs, budgetMs }, timeoutMs, done), {
+      what: 'waiting for missing writes',
+      deadline,
+      waitsMs: budgetMs,
+      ...(pin === undefined ? {} : { pin }),
+    });
+  }
+}
+
+function isMissing(reply: { readonly kind: string }): reply is MissingReply {
+  return reply.kind === 'missing';
+}
+
+export function missingOf({ missing, lost }: MissingReply): Missing {
+  const stamps: Stamp[] = missing.sorted().map(([origin, acceptTime]) => ({ origin, acceptTime }));
+  return { kind: 'missing', code: 'ERR_DEP', missing: stamps, ...(lost && { lost }) };
+}
+
+export function checkedOnMissing(onMissing: OnMissing): OnMissing {
+  if (ON_MISSING.includes(onMissing)) return onMissing;
+  throw new BaristaError('ERR_OPTION', `onMissing must be one of ${ON_MISSING.join(', ')}, not ${onMissing}`);
+}

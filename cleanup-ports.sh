@@ -5,7 +5,7 @@
 # - A run id is MASTERPID-RANDOM, and every replica a master starts has `server ... --lifeline --run-id RUNID` on its
 #   command line. The kernel gives a process another parent only when its own is gone, so a replica whose parent is not
 #   MASTERPID has lost its master.
-# - A record of each run lies in barista-runs-UID/RUNID (master/run-records.ts says what is in it).
+# - A record of each run lies in barista-runs-UID/RUNID (master/worlds/processes/run-records.ts says what is in it).
 #
 # A command line is looked at right before its process is ended, as a pid may have been given to another program since.
 set -u

@@ -1,10 +1,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { childEnvironment } from '../master/child-environment.js';
-import type { Cluster, ClusterOptions } from '../master/cluster.js';
-import type { Output } from '../master/command.js';
-import { openCluster } from '../master/open-cluster.js';
+import { childEnvironment } from '../master/worlds/processes/child-environment.js';
+import type { Cluster, ClusterOptions } from '../master/cluster/cluster.js';
+import type { Output } from '../master/commands/command.js';
+import { openCluster } from '../master/cluster/open-cluster.js';
 import { Runner, runScript } from '../master/runner.js';
 import { seededRandom } from '../src/base/random.js';
 import { ScriptBytes } from '../src/formats/script-bytes.js';

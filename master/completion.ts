@@ -1,6 +1,6 @@
-import type { Cluster } from './cluster.js';
-import { COMMANDS, findCommand } from './commands.js';
-import { asWord } from './script.js';
+import type { Cluster } from './cluster/cluster.js';
+import { COMMANDS, findCommand } from './commands/commands.js';
+import { asWord } from './parsing/script.js';
 
 /** Words that the prompt accepts in addition to script commands. */
 export const PROMPT_WORDS: readonly string[] = ['help', 'exit', 'quit'];

@@ -1,5 +1,5 @@
 import { type NewRunner, newRunner } from './runner.js';
-import type { World } from './world.js';
+import type { World } from './worlds/world.js';
 
 /** Observes a run, which must use `tap` for its world, and `newRunner` for its runner. */
 export interface Instrument {

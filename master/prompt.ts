@@ -1,12 +1,12 @@
 import type { Readable, Writable } from 'node:stream';
 import { BaristaError } from '../src/base/errors.js';
 import { TerminalInput } from '../src/formats/line-input.js';
-import type { Cluster } from './cluster.js';
-import type { Output } from './command.js';
-import { commandNamed, describeCommands, restAt } from './commands.js';
+import type { Cluster } from './cluster/cluster.js';
+import type { Output } from './commands/command.js';
+import { commandNamed, describeCommands, restAt } from './commands/commands.js';
 import { complete, PROMPT_WORDS } from './completion.js';
 import { type NewRunner, newRunner } from './runner.js';
-import { lexLine } from './script.js';
+import { lexLine } from './parsing/script.js';
 
 export interface PromptOptions {
   readonly cluster: Cluster;

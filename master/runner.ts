@@ -1,13 +1,13 @@
 import { BaristaError } from '../src/base/errors.js';
 import { succeed } from '../src/base/outcome.js';
 import type { ScriptSource } from '../src/formats/script-source.js';
-import type { Cluster } from './cluster.js';
-import { type Command, type CommandResult, type Finish, JOINS_IN_FLIGHT_MAX, type Output } from './command.js';
-import { argumentsOf, commandNamed, restAt } from './commands.js';
-import { EXPECTATIONS } from './expect-commands.js';
-import { type Expectation, expectationOf } from './expectation.js';
-import { type Checked, type ExitStatus, Expectations } from './expectations.js';
-import { lexLine } from './script.js';
+import type { Cluster } from './cluster/cluster.js';
+import { type Command, type CommandResult, type Finish, JOINS_IN_FLIGHT_MAX, type Output } from './commands/command.js';
+import { argumentsOf, commandNamed, restAt } from './commands/commands.js';
+import { EXPECTATIONS } from './commands/expect-commands.js';
+import { type Expectation, expectationOf } from './output/expectation.js';
+import { type Checked, type ExitStatus, Expectations } from './output/expectations.js';
+import { lexLine } from './parsing/script.js';
 
 /** Called once for each line that could not be run, and each unmet expectation, in the order of the lines. */
 export type Report = (line: number, error: BaristaError) => void;

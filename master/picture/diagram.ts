@@ -1,4 +1,4 @@
-import { ADDED_LINE } from '../added-line.js';
+import { ADDED_LINE } from '../parsing/added-line.js';
 import { type Caption, counted } from './captions.js';
 import { Lanes, type Moment } from './lanes.js';
 import { PREVIEW_STEPS } from './limits.js';

@@ -1,6 +1,6 @@
 import type { Anomaly } from '../../src/lab/check/script-report.js';
 import type { NewRunner } from '../runner.js';
-import type { World } from '../world.js';
+import type { World } from '../worlds/world.js';
 import { drawDiagram } from './diagram.js';
 import { htmlOf, type View, viewOf } from './html.js';
 import { PREVIEW_STEPS, STEPS_MAX } from './limits.js';

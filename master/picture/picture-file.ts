@@ -5,7 +5,7 @@ import { fileError, newFileError } from '../../src/base/file-error.js';
 import { printable } from '../../src/base/printable.js';
 import { finalPathOf, isStandardOutput, isStream } from '../../src/client/files/paths.js';
 import { writeAll } from '../../src/client/files/write-all.js';
-import { replaceUserFile } from '../user-file.js';
+import { replaceUserFile } from '../output/user-file.js';
 
 /** Throws ERR_OPTION if the picture cannot be written to the path, or would replace the script. */
 export function checkPictureFile(path: string, script: string | null): void {

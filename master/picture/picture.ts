@@ -1,4 +1,4 @@
-import type { ClusterOptions } from '../cluster.js';
+import type { ClusterOptions } from '../cluster/cluster.js';
 import { Drawing, type PictureFormat } from './drawing.js';
 import { checkPictureFile, writePictureFile } from './picture-file.js';
 import type { LineRange } from './recording.js';

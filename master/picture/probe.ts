@@ -4,7 +4,7 @@ import type { LogReply, Status, StoreReply } from '../../src/kv/core/messages/ad
 import type { Conflict, ConflictsFrom, ConflictsReply } from '../../src/kv/core/messages/conflict.js';
 import type { AcceptStamp } from '../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
-import { formatClock, formatEntry, formatLogEntry, isPrinted } from '../format.js';
+import { formatClock, formatEntry, formatLogEntry, isPrinted } from '../output/format.js';
 import { CONFLICT_PAGES_MAX, ENTRIES_MAX } from './limits.js';
 import type { Contents, Listing } from './recording.js';
 import type { Inspect } from './tap.js';

@@ -1,7 +1,7 @@
 import type { BaristaError } from '../../src/base/errors.js';
-import type { Cluster } from '../cluster.js';
-import type { Output } from '../command.js';
-import { isExpectation } from '../expect-commands.js';
+import type { Cluster } from '../cluster/cluster.js';
+import type { Output } from '../commands/command.js';
+import { isExpectation } from '../commands/expect-commands.js';
 import { type Remark, type Report, Runner } from '../runner.js';
 import type { Recorder, ScriptCommand } from './recorder.js';
 

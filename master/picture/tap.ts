@@ -5,7 +5,7 @@ import type { Channel, ChannelEvents } from '../../src/device/protocol/messages.
 import type { GroupCallName } from '../../src/group/host/calls.js';
 import type { CallName } from '../../src/kv/core/messages/calls.js';
 import { overlay } from '../overlay.js';
-import type { Admin, ReplicaHandle, World } from '../world.js';
+import type { Admin, ReplicaHandle, World } from '../worlds/world.js';
 import { PROBE_TIMEOUT_MS } from './limits.js';
 
 export type Sender = 'master' | 'client';

@@ -1,6 +1,6 @@
 import { diffArrays } from 'diff';
 import { formatCount } from '../../src/base/printable.js';
-import { asArgument } from '../expect-line.js';
+import { asArgument } from '../parsing/expect-line.js';
 import { DIFF_LINE_CHARS_MAX, DIFF_LINES_MAX } from './limits.js';
 
 /** The equal lines that are shown around a change. */

@@ -1,5 +1,5 @@
 import type { BaristaError } from '../../src/base/errors.js';
-import { breachOf, type Checked, expectsFailure } from '../expectations.js';
+import { breachOf, type Checked, expectsFailure } from '../output/expectations.js';
 import { diffOf, firstDifference } from './diff.js';
 import { idleLines } from './idle.js';
 import { DIFF_LINE_CHARS_MAX, DIFF_LINES_MAX } from './limits.js';

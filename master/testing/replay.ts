@@ -1,5 +1,5 @@
 import { printable } from '../../src/base/printable.js';
-import { asWord } from '../script.js';
+import { asWord } from '../parsing/script.js';
 import type { Counterexample } from './explore.js';
 import { firstLineOf } from './judge.js';
 import { optionsOf, withSteps } from './schedule.js';

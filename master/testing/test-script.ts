@@ -1,8 +1,8 @@
 import { BaristaError } from '../../src/base/errors.js';
 import type { ScriptLine } from '../../src/formats/script-source.js';
-import { restAt } from '../commands.js';
-import { EXPECT_CONVERGED, isExpectation } from '../expect-commands.js';
-import { lexLine } from '../script.js';
+import { restAt } from '../commands/commands.js';
+import { EXPECT_CONVERGED, isExpectation } from '../commands/expect-commands.js';
+import { lexLine } from '../parsing/script.js';
 
 /** A script, with the results that it must have. */
 export interface TestScript {

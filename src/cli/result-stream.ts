@@ -1,6 +1,6 @@
 import { fstatSync } from 'node:fs';
 import { Writable } from 'node:stream';
-import type { Output } from '../../master/command.js';
+import type { Output } from '../../master/commands/command.js';
 import { fileError, systemCodeOf } from '../base/file-error.js';
 import { writeAll } from '../client/files/write-all.js';
 import { describeFailure, PIPE_CLOSED_STATUS } from './failure.js';

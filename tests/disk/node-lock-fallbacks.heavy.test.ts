@@ -6,7 +6,7 @@ import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { childEnvironment } from '../../master/child-environment.js';
+import { childEnvironment } from '../../master/worlds/processes/child-environment.js';
 import { hasTool } from '../support/tools.js';
 
 const built = (name) => JSON.stringify(new URL(`../../dist/src/bin/${name}.js`, import.meta.url).href);

@@ -17,7 +17,7 @@ describe('the documents', () => {
   });
 
   test('docs/reference/scripts.md has every command of the master', async () => {
-    const { COMMANDS } = await import('../../master/commands.js');
+    const { COMMANDS } = await import('../../master/commands/commands.js');
     const page = readFileSync(join(ROOT, 'docs/reference/scripts.md'), 'utf8');
     expect(COMMANDS.map(({ name }) => name).filter((name) => !page.includes(`\`${name}`))).toEqual([]);
   });

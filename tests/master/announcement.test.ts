@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { expect, test } from 'vitest';
-import { readAnnouncement } from '../../master/announcement.js';
+import { readAnnouncement } from '../../master/worlds/processes/announcement.js';
 
 const LISTENING = '{"event":"listening","host":"127.0.0.1","port":7070,"pid":77}\n';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { COMMANDS } from '../../master/commands.js';
+import { COMMANDS } from '../../master/commands/commands.js';
 import { runProgram } from '../../src/cli/program.js';
 import { ACTION_USAGES, SETTING_USAGES } from '../../src/lab/sim/script.js';
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { asArgument, meets } from '../../master/expect-line.js';
+import { asArgument, meets } from '../../master/parsing/expect-line.js';
 import { printable } from '../../src/base/printable.js';
 import { draw, run } from './picture/draw.js';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { formatClock, formatEntry, formatGet, formatWrite } from '../../master/format.js';
+import { formatClock, formatEntry, formatGet, formatWrite } from '../../master/output/format.js';
 import { type ClientId, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { printable } from '../../src/base/printable.js';
 import { VersionVector } from '../../src/kv/core/model/version-vector.js';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { LinkedCluster } from '../../master/linked-cluster.js';
+import { LinkedCluster } from '../../master/cluster/linked-cluster.js';
 import { Runner } from '../../master/runner.js';
-import { SimulatedWorld } from '../../master/simulated-world.js';
+import { SimulatedWorld } from '../../master/worlds/simulated-world.js';
 import { pickOf, seededRandom } from '../../src/base/random.js';
 import { PROTOCOL_VERSION } from '../../src/kv/core/messages/messages.js';
 import { DEFAULT_SETTINGS } from '../../src/kv/driver/settings.js';

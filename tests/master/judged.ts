@@ -1,4 +1,4 @@
-import { ClientHistory } from '../../master/client-history.js';
+import { ClientHistory } from '../../master/output/client-history.js';
 import { linesOf, play, sourceOf } from '../../master/testing/play.js';
 import { readHeader } from '../../src/cli/lab/script-header.js';
 import { settingsOf } from '../../src/cli/lab/script-options.js';

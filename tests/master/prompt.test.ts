@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { complete } from '../../master/completion.js';
-import { openCluster } from '../../master/open-cluster.js';
+import { openCluster } from '../../master/cluster/open-cluster.js';
 import { runPrompt } from '../../master/prompt.js';
 import { settingsOf } from '../../src/cli/lab/script-options.js';
 import { RecordingCluster } from './recording-cluster.js';

@@ -1,6 +1,6 @@
-import type { Cluster } from '../../master/cluster.js';
-import type { GetResult } from '../../master/results.js';
-import { Simulation } from '../../master/simulation.js';
+import type { Cluster } from '../../master/cluster/cluster.js';
+import type { GetResult } from '../../master/cluster/results.js';
+import { Simulation } from '../../master/worlds/simulation.js';
 import type { BaristaError } from '../../src/base/errors.js';
 import { originOf, type ReplicaId } from '../../src/base/ids.js';
 import type { BatchPart } from '../../src/kv/core/messages/messages.js';

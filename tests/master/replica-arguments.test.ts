@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { argumentsOf, type ReplicaArguments } from '../../master/replica-arguments.js';
+import { argumentsOf, type ReplicaArguments } from '../../master/worlds/processes/replica-arguments.js';
 import { runProgram } from '../../src/cli/program.js';
 import { optionsOf } from '../../src/cli/server/replica-options.js';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Output } from '../../master/command.js';
+import type { Output } from '../../master/commands/command.js';
 import { Runner, runScript } from '../../master/runner.js';
 import { BaristaError } from '../../src/base/errors.js';
 import { fail, promised, succeed } from '../../src/base/outcome.js';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { restAt } from '../../master/commands.js';
-import { lexLine } from '../../master/script.js';
+import { restAt } from '../../master/commands/commands.js';
+import { lexLine } from '../../master/parsing/script.js';
 import { BaristaError } from '../../src/base/errors.js';
 
 const lex = (line: string): string[] => lexLine(line, restAt);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { type PullFrom, stabilizePart } from '../../master/stabilize.js';
-import { Topology } from '../../master/topology.js';
+import { type PullFrom, stabilizePart } from '../../master/cluster/stabilize.js';
+import { Topology } from '../../master/cluster/topology.js';
 import { BaristaError } from '../../src/base/errors.js';
 import type { Origin, ReplicaId } from '../../src/base/ids.js';
 import { VersionVector } from '../../src/kv/core/model/version-vector.js';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Topology } from '../../master/topology.js';
+import { Topology } from '../../master/cluster/topology.js';
 
 function topologyOf(...links: readonly (readonly [string, string])[]): Topology {
   const topology = new Topology();

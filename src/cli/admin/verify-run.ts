@@ -1,4 +1,4 @@
-import { formatMember } from '../../../master/format.js';
+import { formatMember } from '../../../master/output/format.js';
 import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { quoted } from '../../base/printable.js';

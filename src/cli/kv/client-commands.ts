@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import { OPERATION_FORMS } from '../../../master/operation-syntax.js';
+import { OPERATION_FORMS } from '../../../master/parsing/operation-syntax.js';
 import { addBundleCommands } from '../admin/bundle-commands.js';
 import { addEraseCommand } from '../admin/erase-command.js';
 import { addFleetCommand } from '../admin/fleet-command.js';

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { formatClock, formatGet, formatMember, formatValue } from '../../../master/format.js';
+import { formatClock, formatGet, formatMember, formatValue } from '../../../master/output/format.js';
 import type { Address } from '../../base/address.js';
 import { adviceOf } from '../../base/errors.js';
 import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';

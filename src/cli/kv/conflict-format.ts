@@ -1,4 +1,4 @@
-import { formatOperation as formatLogged, formatMember } from '../../../master/format.js';
+import { formatOperation as formatLogged, formatMember } from '../../../master/output/format.js';
 import { printable } from '../../base/printable.js';
 import type { Author, Dismissal, Fate, Loss, Operation, PastBase, PastWrite } from '../../client/library.js';
 import { encodeOperation } from '../../client/session/arguments.js';

@@ -1,4 +1,4 @@
-import { describeNoEffect } from '../../../master/format.js';
+import { describeNoEffect } from '../../../master/output/format.js';
 import { BaristaError } from '../../base/errors.js';
 import {
   binary,

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
-import { describeNoEffect } from '../../../master/format.js';
-import { partFrom } from '../../../master/operation-syntax.js';
+import { describeNoEffect } from '../../../master/output/format.js';
+import { partFrom } from '../../../master/parsing/operation-syntax.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ClientId, ReplicaId } from '../../base/ids.js';
 import { BATCH_BYTES_MAX } from '../../base/limits.js';

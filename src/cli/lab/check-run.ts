@@ -1,6 +1,6 @@
 import { createReadStream } from 'node:fs';
 import type { Readable } from 'node:stream';
-import { checkedProcedures } from '../../../master/checked-procedures.js';
+import { checkedProcedures } from '../../../master/worlds/checked-procedures.js';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { formatCount, printable } from '../../base/printable.js';

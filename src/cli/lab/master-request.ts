@@ -1,5 +1,5 @@
-import type { ClusterOptions } from '../../../master/cluster.js';
-import type { WorldName } from '../../../master/open-cluster.js';
+import type { ClusterOptions } from '../../../master/cluster/cluster.js';
+import type { WorldName } from '../../../master/cluster/open-cluster.js';
 import type { PictureRequest } from '../../../master/picture/picture.js';
 
 /**

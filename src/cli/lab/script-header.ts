@@ -1,4 +1,4 @@
-import { lexLine } from '../../../master/script.js';
+import { lexLine } from '../../../master/parsing/script.js';
 import { BaristaError } from '../../base/errors.js';
 import type { ScriptLine, ScriptSource } from '../../formats/script-source.js';
 import { optionsOfLine } from './script-options.js';

@@ -1,5 +1,5 @@
 import { type Command, Help } from 'commander';
-import { describeCommands } from '../../../master/commands.js';
+import { describeCommands } from '../../../master/commands/commands.js';
 import { HELP_LAYOUT, type HelpTopic } from '../help.js';
 import { simulationHelp } from './simulation-help.js';
 

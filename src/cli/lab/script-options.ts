@@ -1,9 +1,9 @@
 import { readFileSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Command, CommanderError, Option } from 'commander';
-import type { ClusterOptions } from '../../../master/cluster.js';
-import type { WorldName } from '../../../master/open-cluster.js';
-import { PAUSED_TIMEOUT_MS } from '../../../master/patience.js';
+import type { ClusterOptions } from '../../../master/cluster/cluster.js';
+import type { WorldName } from '../../../master/cluster/open-cluster.js';
+import { PAUSED_TIMEOUT_MS } from '../../../master/worlds/patience.js';
 import { BaristaError } from '../../base/errors.js';
 import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee } from '../../kv/core/sessions/session.js';
 import {

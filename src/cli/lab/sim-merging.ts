@@ -1,5 +1,5 @@
 import { writeSync } from 'node:fs';
-import { checkedProcedures } from '../../../master/checked-procedures.js';
+import { checkedProcedures } from '../../../master/worlds/checked-procedures.js';
 import { bytesOf, textOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { READS_MAX } from '../../base/limits.js';

@@ -1,6 +1,6 @@
 import { accessSync, closeSync, constants, existsSync, mkdirSync, openSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { describeViolation } from '../../../master/simulation.js';
+import { describeViolation } from '../../../master/worlds/simulation.js';
 import { fileError, newFileError } from '../../base/file-error.js';
 import { formatCount, printable } from '../../base/printable.js';
 import { isStream } from '../../client/files/paths.js';

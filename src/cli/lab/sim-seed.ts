@@ -1,4 +1,4 @@
-import { describeViolation } from '../../../master/simulation.js';
+import { describeViolation } from '../../../master/worlds/simulation.js';
 import { formatCount, printable } from '../../base/printable.js';
 import { formatDuration, formatSummary } from './sim-format.js';
 import type { SimRunRequest } from './sim-request.js';

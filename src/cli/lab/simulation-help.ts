@@ -1,4 +1,4 @@
-import { helpEntry } from '../../../master/commands.js';
+import { helpEntry } from '../../../master/commands/commands.js';
 import type { Action, DiskFault } from '../../lab/sim/actions.js';
 import type { Plan } from '../../lab/sim/plan.js';
 import { ACTION_USAGES, FAULT_USAGES, SETTING_USAGES } from '../../lab/sim/script.js';

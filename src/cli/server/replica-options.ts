@@ -1,7 +1,7 @@
 import type { ServerOptions } from '../../server/options.js';
 
 /**
- * Parses only the arguments that a master gives a replica (master/replica-arguments.ts). A master may start many replicas
+ * Parses only the arguments that a master gives a replica (master/worlds/processes/replica-arguments.ts). A master may start many replicas
  * concurrently, so this avoids the full command-line parser, which takes as long to load as a whole replica.
  */
 export function optionsOf(words: readonly string[]): ServerOptions {

@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, extname, join } from 'node:path';
-import { replaceUserFile } from '../../../master/user-file.js';
+import { replaceUserFile } from '../../../master/output/user-file.js';
 import { fileError } from '../../base/file-error.js';
 
 /** The characters of a script's name that are kept, so that a suffix still fits into a file name. */

@@ -1,5 +1,5 @@
-import type { Command } from '../../../master/command.js';
-import { COMMANDS, findCommand, usageOf } from '../../../master/commands.js';
+import type { Command } from '../../../master/commands/command.js';
+import { COMMANDS, findCommand, usageOf } from '../../../master/commands/commands.js';
 import { byId, element } from './report.js';
 
 /** Explains the command of a script line, below the editor. */

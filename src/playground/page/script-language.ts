@@ -15,8 +15,8 @@ import {
   ViewPlugin,
   type ViewUpdate,
 } from '@codemirror/view';
-import type { Ids } from '../../../master/cluster.js';
-import { findCommand, usageOf } from '../../../master/commands.js';
+import type { Ids } from '../../../master/cluster/cluster.js';
+import { findCommand, usageOf } from '../../../master/commands/commands.js';
 import { complete, PROMPT_WORDS } from '../../../master/completion.js';
 import { Stage } from '../../../master/picture/stage.js';
 import { wordsIn } from '../../../master/testing/test-script.js';

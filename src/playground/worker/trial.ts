@@ -1,4 +1,4 @@
-import { ClientHistory } from '../../../master/client-history.js';
+import { ClientHistory } from '../../../master/output/client-history.js';
 import type { Drawing } from '../../../master/picture/drawing.js';
 import { type Failure, judge, mistakeAt } from '../../../master/testing/judge.js';
 import { type Played, play } from '../../../master/testing/play.js';

@@ -1,7 +1,7 @@
-import type { ClusterOptions } from '../../../master/cluster.js';
-import { LinkedCluster } from '../../../master/linked-cluster.js';
-import { ProcessWorld } from '../../../master/process-world.js';
-import type { ReplicaHandle } from '../../../master/world.js';
+import type { ClusterOptions } from '../../../master/cluster/cluster.js';
+import { LinkedCluster } from '../../../master/cluster/linked-cluster.js';
+import { ProcessWorld } from '../../../master/worlds/process-world.js';
+import type { ReplicaHandle } from '../../../master/worlds/world.js';
 import type { BaristaError } from '../../../src/base/errors.js';
 import type { ReplicaId } from '../../../src/base/ids.js';
 import type { Guarantee } from '../../../src/kv/core/sessions/session.js';

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { logPages, storePages } from '../../../master/pages.js';
-import type { Admin, ScriptConnection } from '../../../master/world.js';
+import { logPages, storePages } from '../../../master/cluster/pages.js';
+import type { Admin, ScriptConnection } from '../../../master/worlds/world.js';
 import { incarnationOf, replicaIdOf } from '../../../src/base/ids.js';
 import { promised } from '../../../src/base/outcome.js';
 import type { LogReply, Status, StoreReply } from '../../../src/kv/core/messages/admin.js';

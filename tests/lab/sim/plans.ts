@@ -1,6 +1,6 @@
 import fc from 'fast-check';
-import { argumentsOf, commandNamed, restAt } from '../../../master/commands.js';
-import { lexLine } from '../../../master/script.js';
+import { argumentsOf, commandNamed, restAt } from '../../../master/commands/commands.js';
+import { lexLine } from '../../../master/parsing/script.js';
 import { TTL_MS_MAX } from '../../../src/base/limits.js';
 import { GUARANTEES } from '../../../src/kv/core/sessions/session.js';
 import type { Action, DiskFault } from '../../../src/lab/sim/actions.js';

@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { describeViolation } from '../../../master/simulation.js';
+import { describeViolation } from '../../../master/worlds/simulation.js';
 import { mergingOf } from '../../../src/cli/lab/sim-merging.js';
 import type { SimWorld } from '../../../src/cli/lab/sim-request.js';
 import { writeScript } from '../../../src/cli/lab/sim-scripts.js';

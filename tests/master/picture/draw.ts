@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { onTestFinished } from 'vitest';
-import { openCluster } from '../../../master/open-cluster.js';
+import { openCluster } from '../../../master/cluster/open-cluster.js';
 import { Picture } from '../../../master/picture/picture.js';
 import { newRunner, runScript } from '../../../master/runner.js';
 import { readHeader } from '../../../src/cli/lab/script-header.js';

@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Run } from '../../../master/run.js';
+import { Run } from '../../../master/worlds/processes/run.js';
 import { messageOf } from '../../../src/base/errors.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { acceptTimeSpan } from '../../../src/kv/core/time/clock.js';

@@ -1,8 +1,8 @@
 import { createWriteStream, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
-import { ReplicaProcess } from '../../../master/replica-process.js';
-import type { Run } from '../../../master/run.js';
+import { ReplicaProcess } from '../../../master/worlds/processes/replica-process.js';
+import type { Run } from '../../../master/worlds/processes/run.js';
 import type { Address } from '../../../src/base/address.js';
 import { incarnationOf, type ReplicaId } from '../../../src/base/ids.js';
 import { type Done, promised } from '../../../src/base/outcome.js';

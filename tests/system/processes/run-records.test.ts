@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { newRunId, RunRecord } from '../../../master/run-records.js';
+import { newRunId, RunRecord } from '../../../master/worlds/processes/run-records.js';
 import { useTestRun } from './test-run.js';
 
 const current = useTestRun();

@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, vi } from 'vitest';
-import { ReplicaProcess, type ReplicaSpec } from '../../../master/replica-process.js';
-import { Run } from '../../../master/run.js';
+import { ReplicaProcess, type ReplicaSpec } from '../../../master/worlds/processes/replica-process.js';
+import { Run } from '../../../master/worlds/processes/run.js';
 
 export interface TestRun {
   /** Where the run records of this test are. */

@@ -1,11 +1,11 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { childEnvironment } from '../master/worlds/processes/child-environment.js';
 import type { Cluster, ClusterOptions } from '../master/cluster/cluster.js';
-import type { Output } from '../master/commands/command.js';
 import { openCluster } from '../master/cluster/open-cluster.js';
+import type { Output } from '../master/commands/command.js';
 import { Runner, runScript } from '../master/runner.js';
+import { childEnvironment } from '../master/worlds/processes/child-environment.js';
 import { seededRandom } from '../src/base/random.js';
 import { ScriptBytes } from '../src/formats/script-bytes.js';
 import { type Round, roundOf } from './cpu.js';

@@ -2,8 +2,8 @@ import type { BaristaError, ErrorCode } from '../src/base/errors.js';
 import type { ScriptSource } from '../src/formats/script-source.js';
 import type { Verdict } from '../src/lab/sim/verdict.js';
 import type { ClusterOptions } from './cluster/cluster.js';
-import type { Output } from './commands/command.js';
 import { openCluster, type WorldName } from './cluster/open-cluster.js';
+import type { Output } from './commands/command.js';
 import { overlay } from './overlay.js';
 import { Runner, runScript } from './runner.js';
 

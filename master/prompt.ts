@@ -5,8 +5,8 @@ import type { Cluster } from './cluster/cluster.js';
 import type { Output } from './commands/command.js';
 import { commandNamed, describeCommands, restAt } from './commands/commands.js';
 import { complete, PROMPT_WORDS } from './completion.js';
-import { type NewRunner, newRunner } from './runner.js';
 import { lexLine } from './parsing/script.js';
+import { type NewRunner, newRunner } from './runner.js';
 
 export interface PromptOptions {
   readonly cluster: Cluster;

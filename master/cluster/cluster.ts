@@ -10,10 +10,10 @@ import type { Plan } from '../../src/lab/sim/plan.js';
 import type { PlanChecker } from '../../src/lab/sim/verdict.js';
 import type { TlsOptions } from '../../src/net/tls/options.js';
 import type { LogSink } from '../worlds/processes/replica-log.js';
+import type { Simulation } from '../worlds/simulation.js';
 import type { GetResult, LogEntry, Remarks, WriteResult } from './results.js';
 import type { ScriptedDevices } from './scripted-devices.js';
 import type { ScriptedGroup } from './scripted-group.js';
-import type { Simulation } from '../worlds/simulation.js';
 import type { Layout } from './topology.js';
 
 /** The IDs of a script, by kind. */

@@ -13,16 +13,16 @@ import { type Guarantee, Session, type SessionState } from '../../src/kv/core/se
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import { checkOnDevice } from '../../src/kv/machine/kv-batch.js';
 import { mayMismatch } from '../../src/kv/machine/type-mismatch.js';
-import type { Cluster, ClusterOptions, Ids } from './cluster.js';
 import { describeNoEffect, isPrinted } from '../output/format.js';
+import type { Simulation } from '../worlds/simulation.js';
+import type { ReplicaHandle, ScriptConnection, World } from '../worlds/world.js';
+import type { Cluster, ClusterOptions, Ids } from './cluster.js';
 import { conflictPages, logPages, storePages } from './pages.js';
 import type { GetResult, LogEntry, Remarks, WriteResult } from './results.js';
 import { ScriptedDevices } from './scripted-devices.js';
 import { type RunningServer, ScriptedGroup, unlinked } from './scripted-group.js';
-import type { Simulation } from '../worlds/simulation.js';
 import { stabilizePart } from './stabilize.js';
 import { type Layout, namedIn, Topology, whyIdle } from './topology.js';
-import type { ReplicaHandle, ScriptConnection, World } from '../worlds/world.js';
 
 /** Milliseconds that the master waits for a replica to execute an admin request. */
 const ADMIN_TIMEOUT_MS = 10_000;

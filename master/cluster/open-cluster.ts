@@ -2,9 +2,9 @@ import { COMPACT_PERIOD_MS } from '../../src/base/limits.js';
 import { PROTOCOL_VERSION } from '../../src/kv/core/messages/messages.js';
 import { DEFAULT_SETTINGS } from '../../src/kv/driver/settings.js';
 import { checkedProcedures } from '../worlds/checked-procedures.js';
+import type { World } from '../worlds/world.js';
 import type { Cluster, ClusterOptions, ErrorSink } from './cluster.js';
 import { LinkedCluster } from './linked-cluster.js';
-import type { World } from '../worlds/world.js';
 
 export type WorldName = 'processes' | 'simulated';
 

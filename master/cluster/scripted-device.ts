@@ -12,10 +12,10 @@ import type { BatchPart } from '../../src/kv/core/messages/messages.js';
 import { checkOperation, type KvOperation } from '../../src/kv/machine/kv.js';
 import { checkParts } from '../../src/kv/machine/kv-batch.js';
 import { describeMismatch, mayMismatch } from '../../src/kv/machine/type-mismatch.js';
-import { memoryPort, randomOf } from './device-port.js';
 import { describeNoEffect } from '../output/format.js';
-import type { DeviceProblem, GetResult } from './results.js';
 import type { DevicePlatform, ReplicaHandle, World } from '../worlds/world.js';
+import { memoryPort, randomOf } from './device-port.js';
+import type { DeviceProblem, GetResult } from './results.js';
 
 /** Milliseconds that a device syncs with one replica at most, and that it waits for a replica that is behind it. */
 const SYNC_MS = 60_000;

@@ -1,9 +1,9 @@
 import { BaristaError } from '../../src/base/errors.js';
 import { compareIds } from '../../src/base/ids.js';
 import { PATIENCE_MS } from '../worlds/patience.js';
+import type { ReplicaHandle, World } from '../worlds/world.js';
 import type { Remarks } from './results.js';
 import type { ScriptedDevice } from './scripted-device.js';
-import type { ReplicaHandle, World } from '../worlds/world.js';
 
 /** The running replicas that are linked with a device, in the order of their IDs. */
 type Reachable = (device: string) => readonly { readonly id: string; readonly handle: ReplicaHandle }[];

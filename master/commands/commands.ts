@@ -3,7 +3,11 @@ import { didYouMean } from '../../src/base/nearest.js';
 import { unwrap } from '../../src/base/outcome.js';
 import { printable, quoted } from '../../src/base/printable.js';
 import { actionRestAt } from '../../src/lab/sim/actions.js';
+import type { GetResult } from '../cluster/results.js';
+import { formatGet } from '../output/format.js';
 import { clockOffsetOf, guaranteesOf, idsOf, sleepMsOf } from '../parsing/argument-syntax.js';
+import { byNames } from '../parsing/operation-syntax.js';
+import { describeVerdict } from '../worlds/simulation.js';
 import {
   accepts,
   CLIENT,
@@ -19,13 +23,9 @@ import {
 } from './command.js';
 import { DEVICE_COMMANDS } from './device-commands.js';
 import { EXPECT_CONVERGED, EXPECTATIONS } from './expect-commands.js';
-import { formatGet } from '../output/format.js';
 import { GROUP_COMMANDS } from './group-commands.js';
 import { INSPECT_COMMANDS } from './inspect-commands.js';
 import { LINK_COMMANDS } from './link-commands.js';
-import { byNames } from '../parsing/operation-syntax.js';
-import type { GetResult } from '../cluster/results.js';
-import { describeVerdict } from '../worlds/simulation.js';
 import { WRITE_COMMANDS } from './write-commands.js';
 
 function printGet(key: string, result: GetResult, output: Output): CommandResult {

@@ -1,5 +1,5 @@
-import { type Command, define, type Parameter, SERVER } from './command.js';
 import { formatProblem } from '../output/format.js';
+import { type Command, define, type Parameter, SERVER } from './command.js';
 
 const NEW_DEVICE: Parameter = { name: 'DEVICE', ids: 'none' };
 const DEVICE: Parameter = { name: 'DEVICE', ids: 'devices' };

@@ -1,8 +1,8 @@
 import { BaristaError } from '../../src/base/errors.js';
-import { idsOf } from '../parsing/argument-syntax.js';
 import type { Cluster } from '../cluster/cluster.js';
-import { type Command, define, type Parameter, SERVER } from './command.js';
 import { formatClock, formatEntry } from '../output/format.js';
+import { idsOf } from '../parsing/argument-syntax.js';
+import { type Command, define, type Parameter, SERVER } from './command.js';
 
 const LINE: Parameter = { name: 'LINE', ids: 'none' };
 const run = async (): Promise<'ran'> => 'ran';

@@ -3,6 +3,7 @@ import { printable, quoted } from '../../src/base/printable.js';
 import type { Space } from '../../src/group/machine/group-codec.js';
 import type { NodeChange } from '../../src/group/machine/nodes.js';
 import type { Cluster } from '../cluster/cluster.js';
+import { describeNoEffect, formatChange, formatEntry, formatNode } from '../output/format.js';
 import {
   CLIENT,
   type Command,
@@ -14,7 +15,6 @@ import {
   resultOfRead,
   SERVER,
 } from './command.js';
-import { describeNoEffect, formatChange, formatEntry, formatNode } from '../output/format.js';
 
 const PATH: Parameter = { name: 'PATH', ids: 'none' };
 const VALUE: Parameter = { name: 'VALUE', ids: 'none' };

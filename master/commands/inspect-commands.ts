@@ -1,6 +1,13 @@
 import { compareOrigins } from '../../src/base/ids.js';
+import {
+  formatClock,
+  formatConflict,
+  formatEntry,
+  formatLogEntry,
+  formatMember,
+  formatSession,
+} from '../output/format.js';
 import { CLIENT, type Command, define, printEach, SERVER } from './command.js';
-import { formatClock, formatConflict, formatEntry, formatLogEntry, formatMember, formatSession } from '../output/format.js';
 
 /** The script commands that print the state of a replica or a client, and change nothing. */
 export const INSPECT_COMMANDS: readonly Command[] = [

@@ -1,6 +1,6 @@
+import type { Layout } from '../cluster/topology.js';
 import { idsOf, sidesOf } from '../parsing/argument-syntax.js';
 import { type Command, define, type Parameter, SERVER } from './command.js';
-import type { Layout } from '../cluster/topology.js';
 
 const ID: Parameter = { name: 'ID', ids: 'all' };
 

@@ -1,10 +1,17 @@
 import { BaristaError } from '../../src/base/errors.js';
 import { unwrap } from '../../src/base/outcome.js';
 import { quoted } from '../../src/base/printable.js';
-import { CLIENT, type Command, type CommandResult, define, type Output, type Parameter } from './command.js';
-import { formatGet } from '../output/format.js';
-import { checkFrom, OPERATION_FORMS, type OperationForm, partFrom, restAt, wordsOf } from '../parsing/operation-syntax.js';
 import type { WriteResult } from '../cluster/results.js';
+import { formatGet } from '../output/format.js';
+import {
+  checkFrom,
+  OPERATION_FORMS,
+  type OperationForm,
+  partFrom,
+  restAt,
+  wordsOf,
+} from '../parsing/operation-syntax.js';
+import { CLIENT, type Command, type CommandResult, define, type Output, type Parameter } from './command.js';
 
 const OPERATION: Parameter = { name: 'OPERATION', ids: 'none' };
 

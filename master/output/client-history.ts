@@ -11,15 +11,15 @@ import { checkHistory, type Verdict } from '../../src/lab/check/check.js';
 import type { Header, HistoryEvent, ReadEvent, WriteEvent } from '../../src/lab/check/history.js';
 import { mergesOf } from '../../src/lab/sim/merging.js';
 import { carriedBy, shownOf, stampOf, vectorOf } from '../../src/lab/sim/observe.js';
-import { checkedProcedures } from '../worlds/checked-procedures.js';
 import type { Cluster, ClusterOptions } from '../cluster/cluster.js';
+import type { GetResult, WriteResult } from '../cluster/results.js';
 import { findCommand } from '../commands/commands.js';
 import { GROUP_COMMANDS } from '../commands/group-commands.js';
 import type { Instrument } from '../instrument.js';
 import { overlay } from '../overlay.js';
 import { type Inspect, type Listener, tapWorld } from '../picture/tap.js';
-import type { GetResult, WriteResult } from '../cluster/results.js';
 import type { NewRunner } from '../runner.js';
+import { checkedProcedures } from '../worlds/checked-procedures.js';
 
 /** A history is held in memory, so it ends at either limit. */
 const EVENTS_MAX = 500_000;

@@ -1,5 +1,5 @@
 import type { Origin } from '../../src/base/ids.js';
-import { formatCount } from '../../src/base/printable.js';
+import { plural } from '../../src/base/printable.js';
 import type { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import type { DeviceSync, Election, Exchange, Loss, NamedWrite, Request, RunEvent, Scene, Step } from './recording.js';
 import { readableStamp, readableTime } from './times.js';
@@ -12,10 +12,6 @@ const MISSING_SHOWN_MAX = 3;
 export interface Caption {
   readonly tone: 'comment' | 'command' | 'output' | 'note' | 'write' | 'sync' | 'bad' | 'conflict' | 'group';
   readonly text: string;
-}
-
-export function counted(count: number, noun: string): string {
-  return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 export function captionsOf(event: RunEvent): readonly Caption[] {
@@ -61,11 +57,11 @@ export function resultsOf(
 ): readonly Caption[] {
   const note = (count: number, text: string): Caption[] => (count > 0 ? [{ tone: 'note', text }] : []);
   return [
-    ...note(idle, `(${counted(idle, 'pull')} with nothing new)`),
-    ...note(omitted.events, `… and ${counted(omitted.events, 'more event')}`),
-    ...note(omitted.conflicts, `… and ${counted(omitted.conflicts, 'more conflict')}`),
+    ...note(idle, `(${plural(idle, 'pull')} with nothing new)`),
+    ...note(omitted.events, `… and ${plural(omitted.events, 'more event')}`),
+    ...note(omitted.conflicts, `… and ${plural(omitted.conflicts, 'more conflict')}`),
     ...output.map((text): Caption => ({ tone: 'output', text: `» ${text}` })),
-    ...note(omitted.output, `… and ${counted(omitted.output, 'more line')}`),
+    ...note(omitted.output, `… and ${plural(omitted.output, 'more line')}`),
     ...anomalies.flatMap(({ guarantee, isOn, what }): Caption[] => [
       { tone: 'bad', text: `anomaly: ${what}` },
       { tone: 'bad', text: `${guarantee} is ${isOn ? 'violated' : 'off'}` },
@@ -111,7 +107,7 @@ function describeRequest({ replica, reply, isResent }: Request): readonly Captio
       const texts = reply.writes
         .slice(0, MISSING_SHOWN_MAX)
         .map((write) => `${subject(replica)} is missing ${describe(write)}`);
-      if (more > 0) texts.push(`… and writes of ${counted(more, 'more origin')}`);
+      if (more > 0) texts.push(`… and writes of ${plural(more, 'more origin')}`);
       return texts.map((text) => ({ tone: 'bad', text }));
     }
   }
@@ -147,9 +143,9 @@ function describeChange({ before, after }: Exchange): string {
 
 function describeSync({ device, replica, writes, keys, losses, isBehind }: DeviceSync): Caption {
   const facts = [
-    ...(writes > 0 ? [`sends ${counted(writes, 'write')}`] : []),
-    ...(keys > 0 ? [`receives ${counted(keys, 'key')}`] : []),
-    ...(losses > 0 ? [`learns of ${counted(losses, 'lost write')}`] : []),
+    ...(writes > 0 ? [`sends ${plural(writes, 'write')}`] : []),
+    ...(keys > 0 ? [`receives ${plural(keys, 'key')}`] : []),
+    ...(losses > 0 ? [`learns of ${plural(losses, 'lost write')}`] : []),
     ...(isBehind ? ['the replica is behind it'] : []),
   ];
   return {

@@ -1,5 +1,6 @@
+import { plural } from '../../src/base/printable.js';
 import { ADDED_LINE } from '../parsing/added-line.js';
-import { type Caption, counted } from './captions.js';
+import type { Caption } from './captions.js';
 import { Lanes, type Moment } from './lanes.js';
 import { PREVIEW_STEPS } from './limits.js';
 import { LEGEND, Marks, type SymbolName } from './marks.js';
@@ -62,7 +63,7 @@ export function drawDiagram(recording: Recording, room = Number.POSITIVE_INFINIT
   const cells = Math.max(CAPTION_CELLS_MIN, Math.min(CAPTION_CELLS_MAX, longest, fitting));
   const lanes = new Lanes(recording.lanes, steps, left + Math.ceil(cells * CELL) + 8);
   if (lanes.omitted > 0)
-    summary.push({ tone: 'note', text: `No line is drawn for ${counted(lanes.omitted, 'participant')}.` });
+    summary.push({ tone: 'note', text: `No line is drawn for ${plural(lanes.omitted, 'participant')}.` });
   if (!recording.isFinished) summary.push({ tone: 'bad', text: `The run was interrupted at line ${totals.lastLine}.` });
   const width = Math.max(lanes.right + MARGIN, summary.length > 1 ? 860 : 480);
   if (options.length > 0) summary.unshift({ tone: 'command', text: `options ${options.join(' ')}` });

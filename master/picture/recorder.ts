@@ -1,14 +1,15 @@
 import { BaristaError } from '../../src/base/errors.js';
 import type { Anomaly } from '../../src/lab/check/script-report.js';
-import { ADDED_COMMENT, ADDED_LINE } from '../parsing/added-line.js';
-import { idsOf, sidesOf } from '../parsing/argument-syntax.js';
 import type { Cluster, ClusterOptions } from '../cluster/cluster.js';
 import type { Command } from '../commands/command.js';
 import { findCommand, restAt } from '../commands/commands.js';
 import { isExpectation } from '../commands/expect-commands.js';
-import { formatSession } from '../output/format.js';
-import { lexLine } from '../parsing/script.js';
+import { INSPECT_COMMANDS } from '../commands/inspect-commands.js';
 import { WRITE_COMMANDS } from '../commands/write-commands.js';
+import { formatSession } from '../output/format.js';
+import { ADDED_COMMENT, ADDED_LINE } from '../parsing/added-line.js';
+import { idsOf, sidesOf } from '../parsing/argument-syntax.js';
+import { lexLine } from '../parsing/script.js';
 import { DETAILS_MAX, ENTRIES_MAX, STEPS_MAX } from './limits.js';
 import { Observer } from './observer.js';
 import type { LineRange, Recording, Scene, Step } from './recording.js';
@@ -18,9 +19,10 @@ import { readableTime } from './times.js';
 
 /** The commands that change no replica but those that they send requests to, unless replicas act on their own. */
 const LOCAL_COMMANDS: ReadonlySet<string> = new Set([
-  ...WRITE_COMMANDS.map(({ name }) => name),
-  ...['get', 'breakConnection', 'createConnection', 'printStore', 'printLog', 'printClock', 'printMembers'],
-  ...['printConflicts', 'printSession'],
+  ...[...WRITE_COMMANDS, ...INSPECT_COMMANDS].map(({ name }) => name),
+  'get',
+  'breakConnection',
+  'createConnection',
 ]);
 
 /** The commands that let the group settle before they take effect. */

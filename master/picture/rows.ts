@@ -1,4 +1,5 @@
-import { type Caption, captionsOf, counted, isIdle, isIdleSync, partitionsOf, resultsOf } from './captions.js';
+import { plural } from '../../src/base/printable.js';
+import { type Caption, captionsOf, isIdle, isIdleSync, partitionsOf, resultsOf } from './captions.js';
 import type { Recording, RunEvent, Scene, Step } from './recording.js';
 
 /** A longer run of one command is folded, except for its ends. */
@@ -34,7 +35,7 @@ export function rowsOf({ opening, range }: Recording, steps: readonly Step[]): r
     run.slice(0, ENDS).forEach(add);
     const folded = run.slice(ENDS, -ENDS);
     const { command, line, scene } = folded.at(-1) as Step;
-    const text = `… ${counted(folded.length, `more ${command} command`)}, to line ${line}`;
+    const text = `… ${plural(folded.length, `more ${command} command`)}, to line ${line}`;
     const captions = [{ tone: 'comment', text } as const, ...partitionsOf(before, scene)];
     rows.push({ kind: 'fold', steps: folded, captions, event: null, scene });
     before = scene;

@@ -1,6 +1,6 @@
-import { idsOf } from '../parsing/argument-syntax.js';
-import { layoutOf } from '../commands/link-commands.js';
 import { Topology } from '../cluster/topology.js';
+import { layoutOf } from '../commands/link-commands.js';
+import { idsOf } from '../parsing/argument-syntax.js';
 import type { Lane, Life, Scene } from './recording.js';
 
 const STAGE_COMMANDS =

@@ -1,5 +1,5 @@
-import { formatCount } from '../../src/base/printable.js';
-import { type Caption, counted, formatVector } from './captions.js';
+import { formatCount, plural } from '../../src/base/printable.js';
+import { type Caption, formatVector } from './captions.js';
 import { LANES_MAX, STEPS_MAX } from './limits.js';
 import type { Recording, Step, Totals } from './recording.js';
 import { cellsOf, visible } from './text.js';
@@ -23,9 +23,9 @@ export function summaryOf({ totals, range }: Recording, steps: readonly Step[]):
     first === undefined
       ? 'The requested lines have no commands.'
       : `Lines ${first.line} to ${steps.at(-1)?.line} are drawn below.`;
-  const limit = range !== null && steps.length === STEPS_MAX ? ` The limit is ${counted(STEPS_MAX, 'command')}.` : '';
+  const limit = range !== null && steps.length === STEPS_MAX ? ` The limit is ${plural(STEPS_MAX, 'command')}.` : '';
   return [
-    { tone: 'command', text: `The whole run: ${counted(all, 'command')} in ${counted(totals.lastLine, 'line')}` },
+    { tone: 'command', text: `The whole run: ${plural(all, 'command')} in ${plural(totals.lastLine, 'line')}` },
     { tone: 'note', text: commands.map(([name, count]) => `${formatCount(count)} ${name}`).join(', ') },
     { tone: 'note', text: '' },
     { tone: 'command', text: row('replica', ['writes', 'reads', 'ERR_DEP', 'pulls'], 'last vector') },

@@ -1,7 +1,7 @@
 import type { ClusterOptions } from '../cluster/cluster.js';
 import { findCommand } from '../commands/commands.js';
-import type { Stage } from '../picture/stage.js';
 import { WRITE_COMMANDS } from '../commands/write-commands.js';
+import type { Stage } from '../picture/stage.js';
 
 /** Says what the schedules of a script have varied, and what else its output may depend on. */
 export class Coverage {

@@ -4,8 +4,8 @@ import type { ScriptLine } from '../../src/formats/script-source.js';
 import type { ClusterOptions } from '../cluster/cluster.js';
 import { findCommand } from '../commands/commands.js';
 import { isExpectation } from '../commands/expect-commands.js';
-import { partsOf } from '../parsing/expect-line.js';
 import { WRITE_COMMANDS } from '../commands/write-commands.js';
+import { partsOf } from '../parsing/expect-line.js';
 import { assertionsIn, linesWith, wordsIn } from './test-script.js';
 
 /* Finds the parts of a script that look like a test of something, and cannot be one. */

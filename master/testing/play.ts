@@ -2,17 +2,17 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { BaristaError, toBaristaError } from '../../src/base/errors.js';
 import { formatCount } from '../../src/base/printable.js';
 import type { ScriptLine, ScriptSource } from '../../src/formats/script-source.js';
-import { ADDED_LINE } from '../parsing/added-line.js';
-import type { ClientHistory } from '../output/client-history.js';
 import type { Cluster, ClusterOptions } from '../cluster/cluster.js';
+import { openCluster, type WorldName } from '../cluster/open-cluster.js';
 import type { Output } from '../commands/command.js';
+import { UNOBSERVED } from '../instrument.js';
+import type { ClientHistory } from '../output/client-history.js';
 import type { Checked } from '../output/expectations.js';
 import { formatProblem } from '../output/format.js';
-import { UNOBSERVED } from '../instrument.js';
-import { openCluster, type WorldName } from '../cluster/open-cluster.js';
+import { ADDED_LINE } from '../parsing/added-line.js';
 import type { Drawing } from '../picture/drawing.js';
-import type { LogSink } from '../worlds/processes/replica-log.js';
 import { type Report, runScript } from '../runner.js';
+import type { LogSink } from '../worlds/processes/replica-log.js';
 import { LOG_LINES_MAX, OUTPUT_CHARS_MAX } from './limits.js';
 
 /** A run on virtual time waits for nothing, so it yields to signals and timers after this many lines. */

@@ -1,5 +1,5 @@
-import { asArgument, meets, partsOf } from '../parsing/expect-line.js';
 import type { Checked } from '../output/expectations.js';
+import { asArgument, meets, partsOf } from '../parsing/expect-line.js';
 import type { TextFile } from './text-file.js';
 
 /**

@@ -1,13 +1,13 @@
 import { pickOf, type Random, seededRandom } from '../../src/base/random.js';
 import type { ScriptLine } from '../../src/formats/script-source.js';
-import { ADDED_COMMENT, ADDED_LINE } from '../parsing/added-line.js';
 import type { ClusterOptions } from '../cluster/cluster.js';
+import { Topology } from '../cluster/topology.js';
 import { findCommand } from '../commands/commands.js';
 import { isExpectation } from '../commands/expect-commands.js';
-import { changesStage, Stage } from '../picture/stage.js';
-import { asWord } from '../parsing/script.js';
-import { Topology } from '../cluster/topology.js';
 import { WRITE_COMMANDS } from '../commands/write-commands.js';
+import { ADDED_COMMENT, ADDED_LINE } from '../parsing/added-line.js';
+import { asWord } from '../parsing/script.js';
+import { changesStage, Stage } from '../picture/stage.js';
 import { Coverage } from './coverage.js';
 import { ADDED_STEPS_MAX } from './limits.js';
 import { wordsIn } from './test-script.js';

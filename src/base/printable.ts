@@ -36,3 +36,8 @@ export function quoted(word: string): string {
 export function formatCount(number: number): string {
   return formatInteger(Math.round(number));
 }
+
+/** A count with its noun, such as `1 write` or `2 writes`. */
+export function plural(count: number, noun: string): string {
+  return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
+}

@@ -3,6 +3,7 @@ import { deflateSync, inflateSync } from 'fflate';
 
 /* Replaces, in a browser, the parts of Node.js that the simulated master and its option parser import. */
 
+export { crc32 } from '../base/crc32.js';
 export { Buffer };
 
 const STRICT = /* @__PURE__ */ new TextDecoder('utf-8', { fatal: true });
@@ -14,18 +15,6 @@ export function isUtf8(bytes: Uint8Array): boolean {
   } catch {
     return false;
   }
-}
-
-const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
-  let crc = byte;
-  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0xedb88320 : 0);
-  return crc;
-});
-
-export function crc32(bytes: Uint8Array): number {
-  let crc = -1;
-  for (const byte of bytes) crc = (CRC_TABLE[(crc ^ byte) & 0xff] as number) ^ (crc >>> 8);
-  return ~crc >>> 0;
 }
 
 export function deflateRawSync(bytes: Uint8Array): Buffer {

@@ -1,7 +1,8 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { complete } from '../../master/completion.js';
 import { openCluster } from '../../master/cluster/open-cluster.js';
+import { COMMANDS } from '../../master/commands/commands.js';
+import { complete } from '../../master/completion.js';
 import { runPrompt } from '../../master/prompt.js';
 import { settingsOf } from '../../src/cli/lab/script-options.js';
 import { RecordingCluster } from './recording-cluster.js';
@@ -140,40 +141,17 @@ describe('the prompt', () => {
 describe('completion', () => {
   const ids = new RecordingCluster().ids();
 
+  it('offers every command, also after help', () => {
+    const names = COMMANDS.map(({ name }) => `${name} `);
+    expect(complete('', ids)[0]).toEqual([...names, 'help ', 'exit ', 'quit ']);
+    expect(complete('help ', ids)[0]).toEqual(names);
+  });
+
   it.each([
-    [
-      'prin',
-      [
-        'printStore ',
-        'printLog ',
-        'printClock ',
-        'printMembers ',
-        'printConflicts ',
-        'printSession ',
-        'printProblems ',
-        'printLeader ',
-        'printCommitted ',
-        'printTree ',
-        'printAgreed ',
-      ],
-    ],
-    ['ex', ['expect ', 'expectOneOf ', 'expectMatch ', 'expectNot ', 'expectRemark ', 'expectConverged ', 'exit ']],
-    [
-      'help pri',
-      [
-        'printStore ',
-        'printLog ',
-        'printClock ',
-        'printMembers ',
-        'printConflicts ',
-        'printSession ',
-        'printProblems ',
-        'printLeader ',
-        'printCommitted ',
-        'printTree ',
-        'printAgreed ',
-      ],
-    ],
+    ['printS', ['printStore ', 'printSession ']],
+    ['exi', ['exit ']],
+    ['help printS', ['printStore ', 'printSession ']],
+    ['help exi', []],
     ['get ', ['ana ', 'ben ']],
     ['get a', ['ana ']],
     ['get ana ', []],

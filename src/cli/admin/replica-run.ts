@@ -1,5 +1,5 @@
-import { formatEntry, formatWrite } from '../../../master/output/format.js';
 import { logPages, storePages } from '../../../master/cluster/pages.js';
+import { formatEntry, formatWrite } from '../../../master/output/format.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';

@@ -1,8 +1,8 @@
 import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Cluster, ClusterOptions } from '../../../master/cluster/cluster.js';
-import { UNOBSERVED } from '../../../master/instrument.js';
 import { openCluster } from '../../../master/cluster/open-cluster.js';
+import { UNOBSERVED } from '../../../master/instrument.js';
 import type { Picture } from '../../../master/picture/picture.js';
 import { type NewRunner, type Report, runScript } from '../../../master/runner.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';

@@ -1,5 +1,5 @@
-import { ClientHistory } from '../../../master/output/client-history.js';
 import type { ClusterOptions } from '../../../master/cluster/cluster.js';
+import { ClientHistory } from '../../../master/output/client-history.js';
 import type { Drawing } from '../../../master/picture/drawing.js';
 import { checkPictureFile } from '../../../master/picture/picture-file.js';
 import { printable } from '../../base/printable.js';

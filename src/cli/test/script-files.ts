@@ -1,12 +1,12 @@
 import { lstatSync, readFileSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Readable } from 'node:stream';
+import { replaceUserFile } from '../../../master/output/user-file.js';
 import { FILE_BYTES_MAX } from '../../../master/testing/limits.js';
 import { linesOf, type Played } from '../../../master/testing/play.js';
 import { renumbered, withActualOutput } from '../../../master/testing/rewrite.js';
 import { assertionsIn, besideScript, type TestScript } from '../../../master/testing/test-script.js';
 import { resultsIn, type TextFile, textFileOf } from '../../../master/testing/text-file.js';
-import { replaceUserFile } from '../../../master/output/user-file.js';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { ScriptBytes } from '../../formats/script-bytes.js';

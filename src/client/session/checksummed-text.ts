@@ -1,4 +1,5 @@
 import { ByteReader, bytesOf, lossyTextOf, textOf } from '../../base/byte-codec.js';
+import { crc32 } from '../../base/crc32.js';
 import { BaristaError } from '../../base/errors.js';
 
 /** Allows for a token with as many origins as a vector can have, and the longest ids. */
@@ -101,17 +102,4 @@ function fromBase64Url(text: string): Uint8Array | null {
     bits &= (1 << left) - 1;
   }
   return left < 6 && bits === 0 ? bytes : null;
-}
-
-const REMAINDERS = Uint32Array.from({ length: 256 }, (_, byte) => {
-  let rest = byte;
-  for (let bit = 0; bit < 8; bit++) rest = (rest & 1) === 0 ? rest >>> 1 : (rest >>> 1) ^ 0xedb8_8320;
-  return rest;
-});
-
-/** A portable CRC-32 for short data. Storage uses its platform's faster one. */
-function crc32(bytes: Uint8Array): number {
-  let rest = 0xffff_ffff;
-  for (const byte of bytes) rest = (rest >>> 8) ^ (REMAINDERS[(rest ^ byte) & 0xff] as number);
-  return (rest ^ 0xffff_ffff) >>> 0;
 }

@@ -1,3 +1,5 @@
+import { isObject } from '../../base/is-object.js';
+
 /** A validator that implements Standard Schema (https://standardschema.dev), as Zod, Valibot and ArkType do. */
 export interface Schema<Output = unknown> {
   readonly '~standard': {
@@ -61,10 +63,6 @@ function resultOf<V>(schema: Schema<V>, value: unknown): SchemaResult<V> | null 
   if (!('then' in result)) return result;
   result.then(undefined, () => undefined);
   return null;
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function withoutNulls(patch: unknown): unknown {

@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { formatCount } from '../../base/printable.js';
+import { formatCount, plural } from '../../base/printable.js';
 import type { Resolved, SkipReason } from '../calls.js';
 import { Button, Refusal } from './controls.jsx';
 import { Dialog } from './dialog.jsx';
-import { plural, spelled, visible } from './format.js';
+import { spelled, visible } from './format.js';
 import { FIRST_PAGE } from './paging.jsx';
 import { setParams } from './route.js';
 import { call, usePolled } from './server.js';

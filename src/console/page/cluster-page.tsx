@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { formatCount } from '../../base/printable.js';
+import { formatCount, plural } from '../../base/printable.js';
 import type { ClusterView, ReplicaView, ReplyOf } from '../calls.js';
 import { Badge, Problem, Scrolling, Table, Tile } from './controls.jsx';
-import { duration, plural, some, visible } from './format.js';
+import { duration, some, visible } from './format.js';
 import { driftOf, healthOf, needsAttention, replicationOf, rolesOf } from './health.js';
 import { Picture } from './picture.jsx';
 import { Plots, type Sample } from './plots.jsx';

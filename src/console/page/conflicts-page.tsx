@@ -1,10 +1,11 @@
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
+import { plural } from '../../base/printable.js';
 import type { Authored, ConflictRow, Failure, Stored, ValueView } from '../calls.js';
 import { AllConflicts } from './all-conflicts.jsx';
 import { Badge, Button, Empty, Loaded, ParamField, Refusal, ReplicaField, Scrolling, useReplica } from './controls.jsx';
 import { Dialog } from './dialog.jsx';
-import { duration, expiry, moment, plural, spelled, visible } from './format.js';
+import { duration, expiry, moment, spelled, visible } from './format.js';
 import { type PageProps, Readable } from './keys-page.jsx';
 import { Pager, pagingOf } from './paging.jsx';
 import { linkTo } from './route.js';

@@ -1,4 +1,4 @@
-import { formatCount, printable } from '../../base/printable.js';
+import { plural, printable } from '../../base/printable.js';
 import type { Stored, ValueView } from '../calls.js';
 import { indented } from './json-layout.js';
 
@@ -28,10 +28,6 @@ export function spelled(text: string): string {
 function escaped(character: string): string {
   const hex = (character.codePointAt(0) ?? 0).toString(16);
   return hex.length > 4 ? `\\u{${hex}}` : `\\u${hex.padStart(4, '0')}`;
-}
-
-export function plural(number: number, noun: string): string {
-  return `${formatCount(number)} ${noun}${number === 1 ? '' : 's'}`;
 }
 
 export function duration(ms: number): string {

@@ -1,6 +1,7 @@
+import { plural } from '../../base/printable.js';
 import type { ClusterView, LinkState, ReplicaView } from '../calls.js';
 import type { Tone } from './controls.jsx';
-import { duration, plural } from './format.js';
+import { duration } from './format.js';
 
 /** A clock that is off by less is not reported. */
 const DRIFT_MS_MIN = 1_000;

@@ -1,9 +1,10 @@
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import { plural } from '../../base/printable.js';
 import { isCounter } from '../value-kind.js';
 import { Button, Problem, Scrolling } from './controls.jsx';
 import { Dialog } from './dialog.jsx';
-import { plural, spelled } from './format.js';
+import { spelled } from './format.js';
 import { call, useAction } from './server.js';
 
 /* The operations on counters and sets. Unlike a put, they combine with the writes of other clients. */

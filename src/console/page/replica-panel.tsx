@@ -1,9 +1,10 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { plural } from '../../base/printable.js';
 import type { ClusterView, ReplicaView } from '../calls.js';
 import { Badge, Button, Problem, Refusal, Scrolling } from './controls.jsx';
 import { Dialog } from './dialog.jsx';
-import { duration, plural, some, visible } from './format.js';
+import { duration, some, visible } from './format.js';
 import { driftOf, healthOf, LINK_TONES } from './health.js';
 import { call, useAction } from './server.js';
 

@@ -1,10 +1,11 @@
 import type { VNode } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
+import { plural } from '../../base/printable.js';
 import type { SqlOutcome, SqlTable } from '../calls.js';
 import { Button, Problem, Refusal, Scrolling } from './controls.jsx';
 import { Dialog } from './dialog.jsx';
 import { download } from './files.js';
-import { plural, size, spelled, visible } from './format.js';
+import { size, spelled, visible } from './format.js';
 import { type Params, setParams } from './route.js';
 import { call, useAction, usePolled } from './server.js';
 

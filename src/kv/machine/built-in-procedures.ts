@@ -1,4 +1,5 @@
 import { bytesOf, sameBytes, textOf } from '../../base/byte-codec.js';
+import { isObject } from '../../base/is-object.js';
 import { compareNumberTexts } from './decimal.js';
 import { EXACT_PROCEDURES, jsonMergePatchExisting } from './exact-procedures.js';
 import { isTooDeep, parseJson } from './json-text.js';
@@ -139,10 +140,6 @@ export function isSatisfied(
     default:
       return false;
   }
-}
-
-function isObject(value: Json | undefined): value is { readonly [name: string]: Json } {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function numberOf(bytes: Uint8Array): number | null {

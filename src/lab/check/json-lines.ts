@@ -1,4 +1,5 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
+import { isObject } from '../../base/is-object.js';
 import type { Header, History, HistoryEvent } from './history.js';
 import { type Fields, LINES, type LineType, wrongField } from './line-fields.js';
 
@@ -128,8 +129,4 @@ function* eventsOf(reader: HistoryReader, lines: Iterator<string>): Generator<Hi
 
 function isLineType(type: string): type is LineType {
   return Object.hasOwn(LINES, type);
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -1,6 +1,6 @@
 import type { ClusterOptions } from '../../../master/cluster/cluster.js';
-import type { Output } from '../../../master/commands/command.js';
 import { openCluster } from '../../../master/cluster/open-cluster.js';
+import type { Output } from '../../../master/commands/command.js';
 import { Runner } from '../../../master/runner.js';
 import type { Guarantee } from '../../../src/kv/core/sessions/session.js';
 

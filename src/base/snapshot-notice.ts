@@ -1,2 +1,2 @@
-/** A part of the notice of a replica that holds values outside its storage. An erasure looks for it. */
+/** A part of the notice of a replica that holds values outside its storage. It identifies a notice without a code. */
 export const AWAITS_SNAPSHOT = 'it waits for the rest of a snapshot';

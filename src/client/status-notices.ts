@@ -1,4 +1,5 @@
 import type { Notice } from '../base/notice.js';
+import { AWAITS_SNAPSHOT } from '../base/snapshot-notice.js';
 import { CATCHING_UP, REJECTS_REPLICA, STRANDED_AT, type Status } from '../kv/core/messages/admin.js';
 
 type Fields = Pick<Status, 'notices' | 'noticeCodes'>;
@@ -15,6 +16,7 @@ export function hasNotice(status: Fields, ...codes: readonly string[]): boolean 
 /** Releases up to 0.5.0 send no codes. */
 function codeOfEarlierRelease(text: string): string {
   if (text.startsWith(CATCHING_UP)) return 'catching-up';
+  if (text.includes(AWAITS_SNAPSHOT)) return 'snapshot';
   if (text.includes(STRANDED_AT)) return 'stranded-at-peer';
   return text.includes(REJECTS_REPLICA) ? 'certificate' : 'unknown';
 }

@@ -2,8 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { replicaIdOf } from '../../base/ids.js';
 import { quoted } from '../../base/printable.js';
-import { AWAITS_SNAPSHOT } from '../../base/snapshot-notice.js';
-import { CATCHING_UP } from '../../kv/core/messages/admin.js';
+import { hasNotice } from '../../client/status-notices.js';
 import { monotonicMs } from '../../net/system.js';
 import type { ErasingReplica } from './erasing-replica.js';
 
@@ -73,10 +72,9 @@ export class Erasure {
         await replica.compact();
         const { deleted } = await replica.find();
         const left = new Set(deleted.filter((key) => confirmed.has(key)));
-        const { stable, waitsFor, unmet, notices = [] } = await replica.status();
-        const isReceiving = notices.some(
-          (notice) => notice.startsWith(CATCHING_UP) || notice.includes(AWAITS_SNAPSHOT),
-        );
+        const status = await replica.status();
+        // A snapshot that is still arriving may hold the values outside the replica's storage.
+        const isReceiving = hasNotice(status, 'catching-up', 'snapshot');
         if (left.size === 0 && !isReceiving) return;
 
         const count = await replica.dismiss(left);
@@ -85,6 +83,7 @@ export class Erasure {
           writtenAt = Math.min(monotonicMs(), began + 2 * retryWindowMs);
         }
 
+        const { stable, waitsFor, unmet } = status;
         const absent = [...waitsFor.map(replicaIdOf), ...unmet].filter((member) => !this.replicas.has(member));
         if (stable < deletedAt && absent.length > 0 && monotonicMs() > began + replicationTimeoutMs) {
           const advice = 'Reconnect those members, or retire them if they are gone.';

@@ -5,6 +5,20 @@ source scripts/step.sh
 # With CI set, a test whose tool is missing fails instead of being skipped (tests/support/tools.ts).
 export CI=${CI:-true}
 
+# Puts the main version of Node.js first on the PATH, or the major version in BARISTA_CI_NODE. If the machine has another,
+# it comes from the npm registry. It is kept, because tests of a later run start the Node.js that made the build.
+use_node() {
+  local major=${BARISTA_CI_NODE:-$(<.nvmrc)} package
+  if [[ $(node --version) != "v$major".* ]]; then
+    package=node-$(node -p 'process.platform + "-" + process.arch')
+    local folder=$PWD/.scratch/node-$major
+    local bin=$folder/node_modules/$package/bin
+    [ -x "$bin/node" ] || npm install --no-audit --no-fund --prefix "$folder" "$package@$major" >/dev/null
+    export PATH=$bin:$PATH
+  fi
+  echo "Node.js $(node --version)"
+}
+
 # Debian packages that the tests and `npm run gen` need.
 test_packages=(postgresql pgbouncer thrift-compiler python3-thrift gcc libc6-dev rsync openssl systemd bsdutils util-linux
   nginx chromium fonts-dejavu-core fonts-liberation prometheus haproxy iproute2 nftables)

@@ -31,3 +31,5 @@ jobs:
         with:
           persist-credentials: false
       - run: .ci/run
+        env:
+          BARISTA_CI_NODE: ${{ matrix.node }}

@@ -144,8 +144,13 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'collection.liveCount': 'tests/client/query/queries.test.ts',
 };
 
-/** A protected method, and those that JavaScript gives every generator. */
-const NOT_API = ['collection.writeKey', 'loop.throw', nameOf('loop', Symbol.asyncIterator)];
+/** A protected method, and those that JavaScript gives every generator: from Node.js 24, also `asyncDispose`. */
+const NOT_API = [
+  'collection.writeKey',
+  'loop.throw',
+  nameOf('loop', Symbol.asyncIterator),
+  nameOf('loop', Symbol.asyncDispose),
+];
 
 /** True if a list above has the method. Counters and sets inherit those of every collection. */
 export function isListed(method: string): boolean {

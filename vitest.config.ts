@@ -108,6 +108,8 @@ export default defineConfig(({ mode }) => ({
     server: { deps: { external: [/\/dist\/(?:src|master)\//] } },
     globalSetup: ['tests/support/missing-tools.ts', 'tests/support/fresh-program.ts', 'tests/support/no-orphans.ts'],
     setupFiles: ['tests/support/same-cases.ts', 'tests/support/equal-bytes.ts'],
+    // The short run has hundreds of files, so it prints only failures and totals.
+    ...(mode === 'short' && { reporters: ['minimal'] }),
     provide: { certificates },
     // These timeouts catch only hangs. They exceed the tests' own timeouts, whose failures name the missing event.
     testTimeout: 300_000,

@@ -8,9 +8,10 @@ import { freePort } from '../../support/ports.js';
 /* A plain PostgreSQL, as Debian has it. */
 
 const DEBIAN = '/usr/lib/postgresql';
+const VERSION = existsSync(DEBIAN) ? readdirSync(DEBIAN).sort().at(-1) : undefined;
 
 /** The folder of its programs; null if there is none on this machine. */
-export const PROGRAMS = existsSync(DEBIAN) ? join(DEBIAN, readdirSync(DEBIAN).sort().at(-1), 'bin') : null;
+export const PROGRAMS = VERSION === undefined ? null : join(DEBIAN, VERSION, 'bin');
 
 /** PostgreSQL refuses to run as root. */
 async function user() {

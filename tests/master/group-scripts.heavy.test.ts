@@ -66,7 +66,7 @@ async function play(lines, seed) {
   const said = [];
   const output = { print: (line) => said.push(line), drained: () => undefined, flush: () => undefined };
   const options = { guarantees: [], timeoutMs: 2_000, clock: 'logical', antiEntropyMs: null };
-  const cluster = new LinkedCluster(new SimulatedWorld(SPEC, true, seed), options);
+  const cluster = new LinkedCluster(new SimulatedWorld(SPEC, { dataDir: null, durable: true, seed }), options);
   const report = (line, { code, message }) => {
     expect(message).not.toContain('did not converge');
     said.push(`${line}: ${code}`);

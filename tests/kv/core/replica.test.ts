@@ -207,7 +207,7 @@ describe('anti-entropy', () => {
     const known = new VersionVector();
     const news = a.nextNews(b.id, known);
     expect([...(news?.fresh.entries() ?? [])]).toEqual([[a.origin, 1]]);
-    expect(b.missing(news?.fresh ?? known, 0)).not.toBeNull();
+    expect(b.missing(news?.fresh ?? known)).not.toBeNull();
     known.raise(a.origin, 1);
     expect(a.nextNews(b.id, known)).toBeNull();
   });

@@ -456,7 +456,7 @@ export function runStorageConformance(
           awaited: { from: B, vector: new VersionVector([[A, 3]]), isBehind: true },
           snapshot: new VersionVector([[A, 4]]),
           corrections: [{ origin: B, after: 5, upTo: 6 }],
-          starts: { of: A, gaps: [[1, 4]] },
+          gaps: [{ origin: A, after: 1, upTo: 4 }],
           isMixed: true,
         },
       };

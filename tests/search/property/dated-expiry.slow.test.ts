@@ -83,7 +83,7 @@ function play(seed, { isLate, drops }) {
     if (coming.length > 0 && random.below(2) === 0) {
       const write = coming.shift();
       arrived.push(write);
-      log.insertAllReceived([write], { unnamed: null });
+      log.insertAllReceived([write], { unrecorded: null });
       log.claim(new VersionVector([[write.origin, write.acceptTime]]));
       steps.push(nameOf(write));
     } else if (arrived.length > 0) {

@@ -120,7 +120,8 @@ export default defineConfig(({ mode }) => ({
     // Files share a process, because loading the modules takes longer than most tests. Long tests measure memory, so they do not.
     isolate: mode === 'long',
     // The tests allocate many short-lived objects, and a larger young generation is collected less often.
-    execArgv: mode === 'long' ? [] : ['--max-semi-space-size=64'],
+    // Many provoke Barista's warnings, which are not printed but still reach their listeners.
+    execArgv: mode === 'long' ? [] : ['--max-semi-space-size=64', '--disable-warning=BaristaWarning'],
     sequence: { sequencer: SlowerTiersFirst },
     // More workers than cores, because many tests wait for processes and timers.
     maxWorkers: availableParallelism() + (mode === 'long' ? 1 : 2),

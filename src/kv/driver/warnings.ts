@@ -1,6 +1,6 @@
 import { formatAddress } from '../../base/address.js';
 import { adviceOf, type BaristaError, type ErrorCode } from '../../base/errors.js';
-import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { baseIdOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { isUnreachable } from '../../base/retry/failures.js';
 import type { Replica } from '../core/replica/replica.js';
 import { clockNotices, spanOf } from '../core/time/clock-notices.js';
@@ -17,6 +17,8 @@ const COUNTED_MAX = 1_000;
 const NAMED_MAX = 8;
 /** A peer that pulled within this time, in milliseconds, still asks for writes. */
 const ASKED_MS = 60_000;
+/** Writes count as stuck once no peer has made progress for this long, in milliseconds. It is below the period of `check`. */
+const STUCK_MS = 8_000;
 /** The highest drift limit that a notice advises: five years. */
 const ADVISED_MS_MAX = 5 * 365 * 86_400_000;
 
@@ -38,8 +40,8 @@ interface Failing {
 /** Produces warnings for the operator: why a replica's writes do not replicate, and what to do about it. */
 export class Notices {
   readonly #parts: NoticesParts;
-  /** The replica's last write at the last call of `check`. */
-  #lastSeen: { readonly origin: Origin; readonly time: number } | null = null;
+  /** The peers' progress while writes wait for them, and when `check` first found it so; null if none waited. */
+  #waiting: { readonly progress: string; readonly since: number } | null = null;
   #logged = new Set<string>();
 
   constructor(parts: NoticesParts) {
@@ -51,14 +53,26 @@ export class Notices {
     return [...this.#all()];
   }
 
-  /** Logs new warnings. Call it periodically: a write that existed at the last call should be replicated by now. */
+  /** Logs new warnings. Call it periodically, since it also times how long writes have been stuck. */
   check(): void {
     const all = this.#all();
     for (const [topic, text] of all) if (!this.#logged.has(topic)) this.#parts.log.warn({ topic }, text);
     this.#logged = new Set(all.keys());
-    const { origin, status } = this.#parts.core();
-    const time = status.lastOwn;
-    this.#lastSeen = { origin, time };
+
+    const core = this.#parts.core();
+    const now = this.#parts.clock.now();
+    const { held, progress } = this.#delivery(core);
+    if (core.status.lastOwn <= held) this.#waiting = null;
+    else if (this.#waiting?.progress !== progress || now < this.#waiting.since)
+      this.#waiting = { progress, since: now };
+  }
+
+  /** The last own write that a peer holds, and a name that changes whenever a peer comes closer to the later ones. */
+  #delivery(core: Core): { readonly held: number; readonly progress: string } {
+    const links = awaitedLinks(core, this.#parts.links.values());
+    const held = Math.max(core.status.delivered, ...links.map((link) => link.held?.[1].get(core.origin) ?? 0));
+    const advances = links.reduce((sum, { served }) => sum + served.advances, 0);
+    return { held, progress: `${core.origin} ${held} ${advances}` };
   }
 
   /** The current notices by topic. A topic is logged once while it lasts. */
@@ -104,13 +118,13 @@ export class Notices {
 
   #unsent(core: Core): string | null {
     const links = awaitedLinks(core, this.#parts.links.values());
-    const held = Math.max(core.status.delivered, ...links.map((link) => link.held?.[1].get(core.origin) ?? 0));
+    const { held, progress } = this.#delivery(core);
     if (links.length + core.membership.unmet.length === 0 || core.status.lastOwn <= held) return null;
-    const isOld = this.#lastSeen?.origin === core.origin && this.#lastSeen.time > held;
+    const isStuck = this.#waiting?.progress === progress && this.#parts.clock.now() - this.#waiting.since >= STUCK_MS;
     const failing = links.flatMap(({ peer, contact: { lastError } }) =>
       lastError === null ? [] : [{ peer, lastError }],
     );
-    if (!isOld && (links.length === 0 || failing.length < links.length)) return null;
+    if (!isStuck && (links.length === 0 || failing.length < links.length)) return null;
     const count = core.status.ownWritesAfter(held, COUNTED_MAX);
     if (count === 0) return null;
     const many =

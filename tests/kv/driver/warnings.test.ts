@@ -1,4 +1,9 @@
-import { expect, test } from 'vitest';
+import { crc32 } from 'node:zlib';
+import { describe, expect, test } from 'vitest';
+import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
+import { DurableStorage } from '../../../src/kv/storage/durable.js';
+import { FaultyDirectory } from '../../../src/lab/sim/disk/faulty-directory.js';
+import { MemoryTable } from '../../../src/lab/sim/disk/memory-table.js';
 import { MINUTE, put, Site, Sites } from '../core/sites.js';
 import { TERMS, World } from './world.js';
 
@@ -126,4 +131,60 @@ test('a replica with a part of a snapshot names the source, until that is retire
   expect(world.status(n).notices).toEqual([expect.stringMatching(/snapshot from replica a\. .*`barista retire a`/)]);
   expect(world.answer((done) => n.line.retire({ id: a.replica.id }, 1_000, done))).toMatchObject({ ok: true });
   expect(world.status(n).notices).toEqual([expect.stringContaining('shows writes of a that it does not pass on')]);
+});
+
+describe('a peer that requests writes', () => {
+  const warnings = (world: World): string[] => world.said.filter((line) => line.includes('reached no other replica'));
+  const SMALL_BATCHES = { ...SETTINGS, batchWritesMax: 2 };
+
+  test('is not reported while a long transfer advances', () => {
+    const world = new World(1, [200, 300]);
+    const till = world.start('till', SMALL_BATCHES);
+    for (let i = 0; i < 600; i++) world.put(till, `k${i}`);
+    const hub = world.start('hub', SMALL_BATCHES);
+    world.link(hub, till);
+
+    world.sleep(35_000);
+    expect(world.has(hub, 'k599')).toBe(false);
+    world.sleep(200_000);
+    expect([world.has(hub, 'k599'), warnings(world)]).toEqual([true, []]);
+  });
+
+  test('is not reported for writes in flight, however often the status or a compaction is requested', () => {
+    const world = new World(1, [20, 30]);
+    const [hub, till] = ['hub', 'till'].map((id) => world.start(id, SETTINGS));
+    world.link(hub, till);
+    for (let i = 0; i < 300; i++) {
+      world.put(till, `k${i}`);
+      till.driver.stabilize({ peers: [], budgetMs: 1_000, compact: true }, () => undefined);
+      expect(world.status(till).notices ?? []).toEqual([]);
+    }
+    expect(warnings(world)).toEqual([]);
+  });
+
+  test('is reported while its disk is full, although new writes keep coming', () => {
+    const world = new World();
+    const directory = new FaultyDirectory(1);
+    const storage = new DurableStorage({
+      directory,
+      table: new MemoryTable(),
+      codec: kvOperationCodec,
+      checksum: crc32,
+    });
+    const hub = world.start('hub', SMALL_BATCHES, TERMS, null, storage);
+    const till = world.start('till', SMALL_BATCHES);
+    world.link(hub, till);
+    world.sleep(1_000);
+
+    directory.capacityBytes = 0;
+    for (let i = 0; i < 300; i++) {
+      world.put(till, `k${i}`);
+      world.sleep(100);
+    }
+    expect(warnings(world)).toContainEqual(expect.stringMatching(/^till: .*replica hub.*disk/));
+
+    directory.capacityBytes = Number.POSITIVE_INFINITY;
+    world.sleep(30_000);
+    expect([world.has(hub, 'k299'), world.status(till).notices ?? []]).toEqual([true, []]);
+  });
 });

@@ -1,3 +1,4 @@
+import { compareKeys } from '../../../base/ids.js';
 import { pullAhead } from '../../core/anti-entropy/pull-ahead.js';
 import type { PullBatch, PullRequest } from '../../core/messages/messages.js';
 
@@ -12,6 +13,10 @@ export class ServedBatches<Op> {
   /** The request that follows from the last batch sent to the peer; null if none does. */
   #served: Following | null = null;
   #lastNumber: number;
+  /** How often the peer has come further within a transfer than before. Its vector shows nothing until the end. */
+  advances = 0;
+  /** The furthest accept time and snapshot key from which it has continued. A peer that cannot store them starts over. */
+  readonly #furthest = { time: 0, key: '' };
 
   /** `lastNumber` differs between processes, so that a batch of this one is not taken to follow one of an earlier process. */
   constructor(lastNumber: number) {
@@ -28,6 +33,7 @@ export class ServedBatches<Op> {
 
   /** Numbers a batch for the peer if both sides can derive the next request from it. */
   numbered(batch: PullBatch<Op>, request: PullRequest, follows: number | null): PullBatch<Op> {
+    this.#noteProgress(request, batch);
     const next = pullAhead(request, batch);
     this.#served = null;
     const named = follows === null ? batch : { ...batch, follows };
@@ -35,5 +41,18 @@ export class ServedBatches<Op> {
     this.#lastNumber += 1;
     this.#served = { request: next, number: this.#lastNumber };
     return { ...named, number: this.#lastNumber };
+  }
+
+  #noteProgress({ resume, store }: PullRequest, batch: PullBatch<Op>): void {
+    const furthest = this.#furthest;
+    const time = resume === null ? 0 : (batch.writes[0]?.acceptTime ?? 0);
+    const key = store?.after ?? '';
+    const isLaterKey = compareKeys(key, furthest.key) > 0;
+    if (time > furthest.time || isLaterKey) this.advances += 1;
+
+    furthest.time = Math.max(furthest.time, time);
+    if (isLaterKey) furthest.key = key;
+    // The peer needs no snapshot any more, so a later one begins anew.
+    else if (store === null && batch.store === null) furthest.key = '';
   }
 }

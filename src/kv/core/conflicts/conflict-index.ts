@@ -2,7 +2,6 @@ import type { Fields } from '../../../base/fields.js';
 import { compareKeys, type Origin } from '../../../base/ids.js';
 import type { Archive } from '../bases/archive.js';
 import { hasRecordedPredecessor, replaces } from '../keys/causality.js';
-import { mayBeOverruled } from '../keys/effects.js';
 import { type ValueUnder, writeAt } from '../keys/key-history.js';
 import type { WindowedLog } from '../keys/key-window.js';
 import { needsReplay, unfold } from '../keys/trail.js';
@@ -267,7 +266,7 @@ export class ConflictIndex<Op, Value> {
     if (!rules.machine.isBlind(operation))
       return position === 0 && base === null && rules.machine.effectOf(operation) !== 'other';
     if (
-      mayBeOverruled(history, position, rules) ||
+      log.histories.mayBeOverruled(write, position) ||
       (base?.summary !== undefined && needsReplay(base, history.at(0), rules))
     )
       return false;
@@ -338,7 +337,7 @@ export class ConflictIndex<Op, Value> {
     this.#changed.delete(key);
     const before = this.#keys.get(key);
     if (this.#judgeTail(key, from)) return;
-    const history = log.storage.history(key);
+    const history = log.histories.asIfPruned(key, seen);
     const isClaimed = history.every((write) => seen.includes(write));
     if (!isClaimed || (log.readsOthers(key) && log.hasBeyond(seen))) this.#unclaimed.add(key);
     const claimed = isClaimed ? history : history.filter((write) => seen.includes(write));
@@ -368,7 +367,7 @@ export class ConflictIndex<Op, Value> {
     if (from === 0 || histories.indexOf(key) === null || this.#keys.has(key) || log.ledger.on(key).length > 0)
       return false;
     if (this.#unclaimed.has(key) || histories.beyond(key, log.storage.view(key), log.seen).length > 0) return false;
-    const tail = tailOf(log, key, from);
+    const tail = tailOf(log, key, from, { hasConflicts: false });
     if (tail === null || tail.writes.some(({ operation }) => rules.machine.lacks(operation) !== null)) return false;
     if (findLosers(tail.base, tail.writes, rules, { allEffective: true }).length > 0) return false;
     this.#changed.delete(key);
@@ -384,13 +383,13 @@ export class ConflictIndex<Op, Value> {
     // Only the whole history shows whether a write of the base still loses to a patch in the log.
     const isOfBase = ({ lost }: Listed): boolean =>
       log.get({ key, ...lost.stamp }) === undefined && log.ledger.find(key, lost.stamp) === undefined;
-    const tail = from > 0 && !before.some(isOfBase) ? tailOf(log, key, from) : null;
+    const tail = from > 0 && !before.some(isOfBase) ? tailOf(log, key, from, { hasConflicts: true }) : null;
     const rules = log.readsOthers(key) ? log.rulesUnder((write) => seen.includes(write)) : log.rules;
     const losers =
       tail === null
         ? findLosers(base, history, rules, { baseTime: log.baseTime })
         : findLosers(tail.base, tail.writes, rules, { allEffective: true });
-    const last = tail === null ? undefined : history[tail.start - 1];
+    const last = tail === null ? undefined : log.storage.view(key).at(tail.start - 1);
     const isEarlier = (stamp: AcceptStamp): boolean => last !== undefined && order(stamp, last) <= 0;
     const evidence = { order, formerStamps, recordsPredecessors: log.options.recordsPredecessors };
     return [

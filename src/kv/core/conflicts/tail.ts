@@ -1,9 +1,7 @@
 import { knows } from '../keys/causality.js';
 import { type KeyWindow, type WindowedLog, windowFrom } from '../keys/key-window.js';
-import { countEarlier } from '../model/history.js';
-import type { KeyRules } from '../model/key-rules.js';
-import { VersionVector } from '../model/version-vector.js';
-import type { Write } from '../model/write.js';
+import { countEarlier, findLast, type History, withoutRange } from '../model/history.js';
+import { type AcceptStamp, nameStamp, type Write } from '../model/write.js';
 import { SUCCESSORS_MAX } from './later-writes.js';
 import { patchKnows, patchKnowsBase } from './patch-knowledge.js';
 
@@ -11,7 +9,12 @@ import { patchKnows, patchKnowsBase } from './patch-knowledge.js';
  * The end of a key's history, if the new writes at or after the accept time `from` can change no conflict before it;
  * else null. So a busy counter, or a document that is being typed, is not replayed whole each time it is judged.
  */
-export function tailOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, from: number): KeyWindow<Op> | null {
+export function tailOf<Op, Value>(
+  log: WindowedLog<Op, Value>,
+  key: string,
+  from: number,
+  { hasConflicts }: { readonly hasConflicts: boolean },
+): KeyWindow<Op> | null {
   const { isBlind, isPatch, outdatedOf } = log.rules.machine;
   const history = log.storage.view(key);
   let start = countEarlier(history, from);
@@ -25,27 +28,41 @@ export function tailOf<Op, Value>(log: WindowedLog<Op, Value>, key: string, from
   const reachesBack = ({ operation }: Write<Op>): boolean => isBlind(operation) || outdatedOf(operation) !== null;
   if (start === 0 || history.slice(start).some(reachesBack)) return null;
   // It may also overwrite any earlier put or patch that its writer had not seen.
-  if (
-    patches.length > 0 &&
-    !knowAll(patches, log.storage.base(key), log.storage.history(key).slice(0, start), log.rules)
-  )
-    return null;
+  if (patches.length > 0 && !knowAll(log, key, patches, withoutRange(history, start), hasConflicts)) return null;
   return windowFrom(log, key, start);
 }
 
 function knowAll<Op, Value>(
+  { storage, histories, rules }: WindowedLog<Op, Value>,
+  key: string,
   patches: readonly Write<Op>[],
-  base: Write<Op> | null,
-  earlier: readonly Write<Op>[],
-  rules: KeyRules<Op, Value>,
+  earlier: History<Op>,
+  hasConflicts: boolean,
 ): boolean {
-  const latest = new VersionVector();
-  latest.raiseTo(earlier);
-  const stamps = Array.from(latest.entries(), ([origin, acceptTime]) => ({ origin, acceptTime }));
-  const put = earlier.findLast(({ operation }) => rules.machine.isBlind(operation));
+  const index = histories.indexOf(key);
+  if (index === null) return false;
+  const base = storage.base(key);
+  const put = findLast(earlier, ({ operation }) => rules.machine.isBlind(operation), index.lastBlind);
+
+  // The index gives an upper bound for each origin. Only if a patch does not know that is the real write searched for.
+  const end = (earlier.at(-1) as Write<Op>).acceptTime;
+  const found = new Map<string, Write<Op> | undefined>();
+  const knowsUpTo = (patch: Write<Op>, { origin, acceptTime }: AcceptStamp): boolean => {
+    if (knows(patch, { origin, acceptTime: Math.min(acceptTime, end) })) return true;
+    const name = nameStamp({ origin, acceptTime });
+    if (!found.has(name))
+      found.set(
+        name,
+        findLast(earlier, (it) => it.origin === origin, acceptTime),
+      );
+    const last = found.get(name);
+    return last === undefined || knows(patch, last);
+  };
+  // The patches of a backlog do not record each other. They take no field from each other, but may retract a conflict.
+  const all = Array.from(index.latest.entries(), ([origin, acceptTime]) => ({ origin, acceptTime }));
   return patches.every(
     (patch) =>
-      stamps.every((stamp) => knows(patch, stamp)) &&
+      (hasConflicts ? all : index.authors.stampsOfOthers(patch.client)).every((stamp) => knowsUpTo(patch, stamp)) &&
       (put === undefined || patchKnows(patch, put, rules)) &&
       (base === null || patchKnowsBase(patch, base, rules.order)),
   );

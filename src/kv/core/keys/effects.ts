@@ -121,7 +121,7 @@ export function isSuperseded<Op, Value>(
 }
 
 /** False if the write at `position` is certainly not overruled. */
-export function mayBeOverruled<Op, Value>(history: History<Op>, position: number, rules: KeyRules<Op, Value>): boolean {
+function mayBeOverruled<Op, Value>(history: History<Op>, position: number, rules: KeyRules<Op, Value>): boolean {
   return mayBeOverruledAfter(history, position, history.at(position) as Write<Op>, rules);
 }
 

@@ -5,6 +5,7 @@ import { countEarlier, type History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, hasSameStamp, isMoved, stampOf, type Write } from '../model/write.js';
+import { Authors } from './authors.js';
 import { ClientTable } from './client-table.js';
 import { writeAt } from './key-history.js';
 import { hasLargeValue } from './pruning.js';
@@ -44,8 +45,7 @@ export class HistoryIndex<Op, Value> {
   /** The stamps by client time, in order, of the clients for which `clients` could not answer. */
   readonly #listed = new Map<ClientId, Map<number, readonly AcceptStamp[]>>();
   #listedWrites = 0;
-  /** The client of the write that was added last, and the highest accept times of all writes and of those of others. */
-  readonly #run = { client: '', last: 0, lastOfOthers: 0 };
+  #authors: Authors | null = null;
   /**
    * The writes with predecessors other than the write before them, and those that may replace earlier ones of their
    * clients.
@@ -69,7 +69,8 @@ export class HistoryIndex<Op, Value> {
   get bytes(): number {
     const lists =
       LISTED_BYTES * (this.#listed.size + this.#listedWrites) + this.#overwriting.bytes + this.#replacing.bytes;
-    return INDEX_BYTES + this.clients.bytes + this.#repeatWriters.bytes + ORIGIN_BYTES * this.latest.size + lists;
+    const writers = this.clients.bytes + this.#repeatWriters.bytes + (this.#authors?.bytes ?? 0);
+    return INDEX_BYTES + writers + ORIGIN_BYTES * this.latest.size + lists;
   }
 
   /** True if most spans are of writes that were pruned since, so that a new index would be much smaller. */
@@ -99,6 +100,7 @@ export class HistoryIndex<Op, Value> {
 
   /** Notes that a write was replaced by one with the same stamp, client, client time and predecessors. */
   exchanged(former: Write<Op>, write: Write<Op>): void {
+    this.#authors?.add(write);
     this.#count(former, -1);
     this.#count(write, 1);
   }
@@ -113,9 +115,15 @@ export class HistoryIndex<Op, Value> {
     return writes.filter((write) => write.client === client && write.clientTime === clientTime);
   }
 
-  /** No write of another client has a higher accept time. */
-  lastOfOthers(client: ClientId): number {
-    return client === this.#run.client ? this.#run.lastOfOthers : this.#run.last;
+  /** Built on first use, since the puts and increments of sessions never need it. */
+  get authors(): Authors {
+    if (this.#authors !== null) return this.#authors;
+    const authors = new Authors();
+    const history = this.#history();
+    for (let from = 0; from < history.length; from += BUILD_WRITES)
+      for (const write of history.slice(from, from + BUILD_WRITES)) authors.add(write);
+    this.#authors = authors;
+    return authors;
   }
 
   /** See `RepeatWriters.positions`. Null also if the other clients' writes can affect pruning. */
@@ -159,9 +167,7 @@ export class HistoryIndex<Op, Value> {
     this.hasFarCopies ||= withdrawsCopies(write) || (!this.latest.has(origin) && isMoved(write));
     this.latest.raise(origin, acceptTime);
     this.#count(write, 1);
-    this.#run.lastOfOthers = this.lastOfOthers(client);
-    this.#run.last = Math.max(this.#run.last, acceptTime);
-    this.#run.client = client;
+    this.#authors?.add(write);
     this.hasTtl ||= machine.hasTtl(operation);
     if (machine.dismissed(operation) !== null) this.lastDismissal = Math.max(this.lastDismissal, acceptTime);
     const times = this.#listed.size === 0 ? undefined : this.#listed.get(client);

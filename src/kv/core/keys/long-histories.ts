@@ -1,14 +1,14 @@
 import type { ClientId } from '../../../base/ids.js';
 import { LruCache } from '../../../base/lru-cache.js';
 import { withdrawsCopies } from '../editions/resubmitted.js';
-import { countEarlier, type History } from '../model/history.js';
+import { countEarlier, countUpTo, findLast, type History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { CORE_LIMITS, type CoreLimits, WRITE_BYTES } from '../model/limits.js';
 import type { VersionVector } from '../model/version-vector.js';
 import { isMoved, type Write } from '../model/write.js';
 import type { KeyEntry, ReplicaStorage } from '../ports/storage.js';
 import { ClaimedHistory } from './claimed-history.js';
-import { isSuperseded, mayBeOverruled, setsValue } from './effects.js';
+import { isSuperseded, mayBeOverruledAfter, setsValue } from './effects.js';
 import { HistoryIndex } from './history-index.js';
 import {
   type Folded,
@@ -21,8 +21,10 @@ import {
   type ValueUnder,
   viewOf,
 } from './key-history.js';
-import { isOverrulable } from './overruling.js';
+import { isOverrulable, madeOf } from './overruling.js';
+import { continuesPart } from './pruning.js';
 import { type SavePoint, SavePoints } from './save-points.js';
+import { Streaks } from './streaks.js';
 import { isIncluded, latestOf } from './summary.js';
 import { needsReplay, unfold } from './trail.js';
 
@@ -45,6 +47,8 @@ interface Cached<Op, Value> {
   followsBase: boolean | null;
   /** The history without its hidden writes, with a cache of its own and its size; null until a read meets such writes. */
   claimed: { readonly history: ClaimedHistory<Op>; readonly long: LongHistories<Op, Value>; bytes: number } | null;
+  /** Null until `asIfPruned` needs them. */
+  streaks: Streaks | null;
   /** The size that the cache has recorded. */
   bytes: number;
 }
@@ -160,6 +164,25 @@ export class LongHistories<Op, Value> {
       : this.#takesEffect(this.#storage.view(key), position, cached.index);
   }
 
+  /** False if the write, which has this position in its key's history, is certainly not overruled. */
+  mayBeOverruled(write: Write<Op>, position: number): boolean {
+    if (!isOverrulable(write, this.#rules.machine)) return false;
+    const end = Math.min(position, this.endOfLaterMade(write, madeOf(write)));
+    return mayBeOverruledAfter(this.#storage.view(write.key), end, write, this.#rules);
+  }
+
+  /** From the returned position on, no other client has a write on the key that was made after the time `made`. */
+  endOfLaterMade({ key, client }: Pick<Write<Op>, 'key' | 'client'>, made: number): number {
+    const authors = this.indexOf(key)?.authors;
+    if (authors !== undefined && authors.lastMadeByOthers(client) <= made) return 0;
+    return countUpTo(this.#storage.view(key), authors?.lastOfOthers(client));
+  }
+
+  /** The last write on the key that passes the test, which only writes of this device do. See `deviceOfClient`. */
+  lastOfDevice(key: string, device: string, test: (write: Write<Op>) => boolean): Write<Op> | undefined {
+    return findLast(this.#storage.view(key), test, this.indexOf(key)?.authors.lastOfDevice(device));
+  }
+
   /**
    * Returns a cheap test for writes that certainly take effect: the write has no other copy and, for a blind
    * write, its client has no later one. False means that only a full scan could decide.
@@ -186,6 +209,26 @@ export class LongHistories<Op, Value> {
     return this.#of(key)?.index ?? null;
   }
 
+  /**
+   * The history of a key, without batch parts that stay only because of their other parts. It has the same conflicts.
+   * `seen` covers the claimed writes. The last write up to the accept time `saw` is included in any case.
+   */
+  asIfPruned(key: string, seen: VersionVector, saw = 0): readonly Write<Op>[] {
+    const cached = this.#of(key);
+    if (cached === null || cached.index.blinds < this.#longMin || !seen.dominates(cached.index.latest))
+      return this.#storage.history(key);
+
+    const history = this.#storage.view(key);
+    cached.streaks ??= new Streaks();
+    const ends = cached.streaks.endsIn(history, (later, write) => continuesPart(later, write, this.#rules));
+    this.#weigh(key, cached);
+    if (ends.length === history.length) return this.#storage.history(key);
+
+    const shown = countUpTo(history, saw) - 1;
+    const positions = shown < 0 || ends.includes(shown) ? ends : [...ends, shown].sort((a, b) => a - b);
+    return positions.map((at) => history.at(at) as Write<Op>);
+  }
+
   /** The writes of the key's history that `vector` does not cover. */
   beyond(key: string, history: History<Op>, vector: VersionVector): readonly Write<Op>[] {
     let from = 0;
@@ -198,14 +241,21 @@ export class LongHistories<Op, Value> {
     return from === history.length ? NOTHING : history.slice(from).filter((write) => !vector.includes(write));
   }
 
-  /** A put or delete of the history replaces no write before this accept time. Its own, if it replaces none. */
+  /** A put or delete of the history newly replaces no write before this accept time. Its own, if it replaces none. */
   replacesFrom({ key, client, acceptTime, keepsOwnWritesUpTo = 0 }: Write<Op>): number {
     const own = this.indexOf(key)?.clients.get(client);
     if (own === undefined)
       return this.#storage.history(key).find((it) => it.client === client)?.acceptTime ?? acceptTime;
-    if (own.count > this.#limits.clientTimesMax) return keepsOwnWritesUpTo;
     if (own.count === 1) return acceptTime;
     const history = this.#storage.view(key);
+    if (own.count > this.#limits.clientTimesMax) {
+      // The parts of batches may stay long after they are replaced. Those before the client's last one were tried then.
+      const isBound = (other: Write<Op>): boolean =>
+        other.acceptTime <= keepsOwnWritesUpTo ||
+        (other.client === client && other.part === true) ||
+        !this.#rules.machine.isBlind(other.operation);
+      return Math.max(keepsOwnWritesUpTo, findLast(history, isBound, acceptTime - 1)?.acceptTime ?? 0);
+    }
     for (let at = countEarlier(history, own.last + 1) - 1, left = own.count; at >= 0; at--) {
       const other = history.at(at) as Write<Op>;
       if (other.acceptTime <= keepsOwnWritesUpTo) break;
@@ -274,6 +324,7 @@ export class LongHistories<Op, Value> {
     if (this.#folded.size > 0) this.#folded.delete(key);
     const cached = this.#cache.peek(key);
     cached?.savePoints.forget(position);
+    cached?.streaks?.forget(position);
     if (cached?.claimed != null && position < cached.claimed.history.examined) cached.claimed = null;
     if (cached !== undefined && position <= 0) cached.followsBase = null;
     return cached;
@@ -289,6 +340,7 @@ export class LongHistories<Op, Value> {
         savePoints: new SavePoints(this.#limits.savePointGap),
         followsBase: null,
         claimed: null,
+        streaks: null,
         bytes: 0,
       };
       this.#cache.set(key, cached, 0);
@@ -383,7 +435,8 @@ export class LongHistories<Op, Value> {
     const rules = this.#rules;
     const write = history.at(position) as Write<Op>;
     const { key, client, clientTime } = write;
-    if (mayBeOverruled(history, position, rules)) return !isSuperseded(this.#storage.history(key), position, rules);
+    if (this.mayBeOverruled(write, position))
+      return write.overruled !== true && !isSuperseded(this.#storage.history(key), position, rules);
     const { isInOrder, highest } = index.clients.get(client);
     if (isInOrder) return true;
     const isBlind = ({ operation }: Write<Op>): boolean => rules.machine.isBlind(operation);
@@ -402,7 +455,12 @@ export class LongHistories<Op, Value> {
   }
 
   #weigh(key: string, cached: Cached<Op, Value>): void {
-    const bytes = key.length + cached.index.bytes + cached.savePoints.bytes + (cached.claimed?.bytes ?? 0);
+    const bytes =
+      key.length +
+      cached.index.bytes +
+      cached.savePoints.bytes +
+      (cached.claimed?.bytes ?? 0) +
+      (cached.streaks?.bytes ?? 0);
     if (bytes !== cached.bytes) this.#cache.resize(key, bytes);
     cached.bytes = bytes;
   }

@@ -1,7 +1,7 @@
 import { isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { StateMachine } from '../../../base/state-machine.js';
+import type { History } from '../model/history.js';
 import { boundOf, hasSameStamp, plainOf, type Write, withBound, withCausality } from '../model/write.js';
-import type { KeyEntry } from '../ports/storage.js';
 import { AHEAD_RATE } from '../time/clock.js';
 
 /*
@@ -37,14 +37,18 @@ function dateMadeOf<Op>(write: Write<Op>): number {
  * Corrects the `estimate` of the accept time at `date`, so that it follows the writes that were made by then, and
  * precedes the others. The estimate is wrong if accept times have jumped since, or were ahead and no longer are.
  */
-export function placedByDate<Op>(estimate: number, date: number, entries: readonly KeyEntry<Op>[]): number {
+export function placedByDate<Op>(
+  estimate: number,
+  date: number,
+  entries: readonly { readonly base: Write<Op> | null; readonly history: History<Op> }[],
+): number {
   let least = 0;
   let most = estimate;
   const from = Math.min(estimate, date);
   for (const { base, history } of entries) {
     // Writes with earlier stamps are on the right side already.
     for (let at = history.length - 1; at >= -1; at--) {
-      const other = history[at] ?? base;
+      const other = at < 0 ? base : (history.at(at) as Write<Op>);
       if (other === null || other.acceptTime <= from) break;
       if (dateMadeOf(other) <= date) least = Math.max(least, madeOf(other));
       else most = Math.min(most, madeOf(other) - 1);

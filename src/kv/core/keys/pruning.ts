@@ -101,6 +101,12 @@ function standsInFor<Op>(later: Write<Op>, write: Write<Op>, history: History<Op
   );
 }
 
+/** True if the write after a batch part would prune it once it is claimed, were it not for the other parts. */
+export function continuesPart<Op, Value>(later: Write<Op>, part: Write<Op>, rules: KeyRules<Op, Value>): boolean {
+  if (part.part !== true || !isPrunable(part, rules) || !rules.machine.isBlind(later.operation)) return false;
+  return covers(later, part, rules.order) && predecessorsNotInherited(later, part).length === 0;
+}
+
 /** True if `later` replaces the write and all that it replaces, and has seen the same operations. */
 function covers<Op>(later: Write<Op>, write: Write<Op>, order: StampOrder): boolean {
   if (!replaces(later, write, order)) return false;

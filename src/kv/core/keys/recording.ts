@@ -1,7 +1,7 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
 import { isVoid } from '../editions/resubmitted.js';
-import { countEarlier, type History } from '../model/history.js';
+import { countEarlier, countUpTo, type History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { VersionVector } from '../model/version-vector.js';
 import {
@@ -13,7 +13,6 @@ import {
   stampOf,
   type Write,
 } from '../model/write.js';
-import type { KeyEntry } from '../ports/storage.js';
 import {
   hasImpliedPredecessor,
   hasPredecessor,
@@ -52,7 +51,11 @@ interface Previous<Op> {
 const NO_PREVIOUS: Previous<never> = { previous: null, keepsOwnWritesUpTo: 0 };
 
 /** What the writer of a new write knows of its key. */
-export interface Knowledge<Op> extends KeyEntry<Op> {
+export interface Knowledge<Op> {
+  readonly base: Write<Op> | null;
+  readonly history: History<Op>;
+  /** Bounds the scans of a long history. It may cover further writes. */
+  readonly index?: Pick<HistoryIndex<Op, unknown>, 'clients' | 'hasDevices' | 'latest' | 'lastBlind'> | null;
   /** True if the writer had this write of the history. */
   includes(write: Write<Op>): boolean;
   /** True if the write at this position of the history takes effect. */
@@ -61,15 +64,12 @@ export interface Knowledge<Op> extends KeyEntry<Op> {
   readonly keptUpTo: number;
 }
 
-/** The same, for a history that may be too long to scan. */
-interface Known<Op> extends Omit<Knowledge<Op>, 'history'> {
-  readonly history: History<Op>;
+/** The same, with what only the replica of a session knows. */
+interface Known<Op> extends Knowledge<Op> {
   /** All writes after this accept time are puts or deletes of other clients. Absent: that is not known of any. */
   readonly othersAfter?: number | undefined;
   /** True if the history may have large values for the write to release. */
   readonly releases?: boolean;
-  /** The index of a long history, which spares some scans. */
-  readonly index?: Pick<HistoryIndex<Op, unknown>, 'clients' | 'hasDevices'> | null;
 }
 
 /** The log that accepts the write. */
@@ -145,7 +145,8 @@ function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Known<Op>, l
     const isBlind = machine.isBlind(write.operation);
     if (!isBlind) {
       last ??= new VersionVector();
-      last.raise(write.origin, write.acceptTime);
+      if (last.raise(write.origin, write.acceptTime))
+        position = Math.min(position, Math.max(endOfUnimplied(known, last), history.length - lookback));
     }
     // A retry did not set the value, nor did a late put that the base has overwritten.
     const hasSetValue = isBlind && known.takesEffect(position) && (base === null || order(write, base) > 0);
@@ -163,6 +164,14 @@ function shownTo<Op, Value>({ rules, seen }: Log<Op, Value>, known: Known<Op>, l
   const operations =
     last === null ? [] : Array.from(last.entries(), ([origin, acceptTime]) => ({ origin, acceptTime }));
   return { over, operations, position };
+}
+
+/** From the returned position on, all writes are operations of the origins in `found`, so a scan may skip them. */
+function endOfUnimplied<Op>({ history, index }: Known<Op>, found: VersionVector): number {
+  if (index == null) return history.length;
+  let upTo = index.lastBlind;
+  for (const [origin, time] of index.latest.entries()) if (!found.has(origin)) upTo = Math.max(upTo, time);
+  return countUpTo(history, upTo);
 }
 
 /**

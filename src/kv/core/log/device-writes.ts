@@ -1,4 +1,4 @@
-import { MARK_KEYS } from '../../../base/device-id.js';
+import { deviceOfClient, MARK_KEYS } from '../../../base/device-id.js';
 import { yieldsTo } from '../keys/effects.js';
 import { isOverruledByBase, madeOf, overruled } from '../keys/overruling.js';
 import { unfold } from '../keys/trail.js';
@@ -57,7 +57,7 @@ function lastEarlierOn<Op, Value>(
   // whose storage is erased has seen less than before. Its delete would lose to a write that its earlier put has beaten.
   const isEarlier = (other: Write<Op>): boolean =>
     (other.client === client && other.clientTime < clientTime) || saw.isEarlier(other);
-  const logged = log.storage.history(key).findLast(isEarlier);
+  const logged = log.histories.lastOfDevice(key, deviceOfClient(client), isEarlier);
   if (logged !== undefined || base === null || !isEarlier(base)) return logged;
   // A total has only the time at which its last write arrived. The rest of an interrupted push was made long before that.
   return unfold(base, log.rules).writes.findLast(isEarlier) ?? base;

@@ -23,7 +23,7 @@ import {
 import { causalityOf } from '../keys/recording.js';
 import { isRepeat, isRetryOf, summaryOf, totalOf, withRepeat } from '../keys/summary.js';
 import { droppedAt, floorUnder, isFarRetry, needsReplay, trailBytesOf, unfold } from '../keys/trail.js';
-import { countEarlier, type History } from '../model/history.js';
+import { countEarlier, findLast, type History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { CORE_LIMITS, type CoreLimits } from '../model/limits.js';
 import { RunMerge } from '../model/run-merge.js';
@@ -791,7 +791,7 @@ export class WriteLog<Op, Value> {
     // A device's writes are batches, whose parts may stay long after they are replaced. Only the last is newly replaced.
     const isPrevious = (other: Write<Op>): boolean =>
       other.client === write.client && other.acceptTime < write.acceptTime;
-    const previous = isDeviceClient(write.client) ? this.storage.history(write.key).findLast(isPrevious) : undefined;
+    const previous = isDeviceClient(write.client) ? findLast(this.storage.view(write.key), isPrevious) : undefined;
     const first = previous?.acceptTime ?? this.histories.replacesFrom(write);
     if (first !== from) this.#pruneKey(key, { from, since: Math.max(first, kept), positions });
     else this.#dropValues(key, from);

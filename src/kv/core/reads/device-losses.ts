@@ -4,6 +4,7 @@ import type { Listed } from '../conflicts/conflict-index.js';
 import { unfold } from '../keys/trail.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
+import { findLast, withoutRange } from '../model/history.js';
 import type { Write } from '../model/write.js';
 import { JUDGED_KEYS_MAX } from './conflict-listing.js';
 
@@ -56,17 +57,21 @@ export class DeviceLosses<Op, Value> {
 
   /** True if the key is searched, and has a write of the device that may yet lose. */
   hasWriteOf(device: string, key: string): boolean {
-    const { storage, rules } = this.#log;
+    const { storage, rules, histories } = this.#log;
     const { isBlind, isPatch } = rules.machine;
-    const history = storage.history(key);
+    const history = storage.view(key);
     const isOfDevice = ({ client }: Write<Op>): boolean => deviceOfClient(client) === device;
     const overwrites = ({ operation }: Write<Op>): boolean => isBlind(operation) || isPatch(operation);
     // Judging a busy counter at each state of each device would cost too much.
-    if (history.length > SEARCHED_WRITES_MAX && !history.slice(-SEARCHED_WRITES_MAX).some(overwrites)) return false;
-    if (history.some(isOfDevice)) return true;
+    const recent = withoutRange(history, 0, history.length - SEARCHED_WRITES_MAX);
+    if (recent.length < history.length && findLast(recent, overwrites) === undefined) return false;
+    if (histories.lastOfDevice(key, device, isOfDevice) !== undefined) return true;
     // A patch may overwrite a put or patch that is compacted.
-    if (!history.some(({ operation }) => isPatch(operation))) return false;
-    const { floor, writes } = unfold(storage.base(key), rules);
+    const base = storage.base(key);
+    if (base === null) return false;
+    const lastOperation = histories.indexOf(key)?.lastOperation;
+    if (findLast(history, ({ operation }) => isPatch(operation), lastOperation) === undefined) return false;
+    const { floor, writes } = unfold(base, rules);
     return (floor !== null && isOfDevice(floor)) || writes.some(isOfDevice);
   }
 

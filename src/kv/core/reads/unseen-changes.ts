@@ -7,7 +7,7 @@ import { madeAtOf } from '../log/device-writes.js';
 import { followsForgottenDelete } from '../log/late-operations.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { BatchRequest, DeviceKnowledge } from '../messages/messages.js';
-import { countEarlier } from '../model/history.js';
+import { countEarlier, type History, withoutRange } from '../model/history.js';
 import { listOf } from '../model/sequences.js';
 import { type Write, withOperation } from '../model/write.js';
 import type { AcceptClock } from '../time/clock.js';
@@ -82,11 +82,14 @@ export class UnseenChanges<Op, Value> {
     const isLater = (it: Write<Op>): boolean => madeOf(it) > made && !isOwn(it) && matter(it.operation);
 
     const { floor, writes: trail } = unfold(log.baseOrTombstone(key), log.rules);
-    const history = this.withoutBacklog(key, batch.client);
     const isForgotten = followsForgottenDelete(log, key, saw);
-    const hasLater = (writes: readonly Write<Op>[]): boolean => writes.slice(countEarlier(writes, made)).some(isLater);
-    if (!isForgotten && ![listOf(floor), trail, history].some(hasLater)) return [];
+    const hasLater = (writes: History<Op>, end = writes.length): boolean =>
+      end > 0 && writes.slice(countEarlier(writes, made), end).some(isLater);
+    const end = log.histories.endOfLaterMade({ key, client: batch.client }, made);
+    if (!isForgotten && !hasLater(listOf(floor)) && !hasLater(trail) && !hasLater(log.storage.view(key), end))
+      return [];
 
+    const history = this.withoutBacklog(key, batch.client).slice();
     const takesEffect = (it: Write<Op>): boolean =>
       log.histories.takesEffect(key, positionOf(log.storage.view(key), it, order));
     const effective = history.filter(
@@ -107,14 +110,14 @@ export class UnseenChanges<Op, Value> {
     return changes;
   }
 
-  /** The history of a key, without the older part of the client's last run of writes. */
-  withoutBacklog(key: string, client: ClientId): readonly Write<Op>[] {
-    const history = this.#log.storage.history(key);
-    const last = this.#log.histories.indexOf(key)?.lastOfOthers(client);
-    const end = last === undefined ? history.length : countEarlier(history, last + 1);
-    return end + OWN_WRITES_MAX < history.length
-      ? history.slice(0, end).concat(history.slice(-OWN_WRITES_MAX))
-      : history;
+  /**
+   * The history of a key, without the older part of the client's last run of writes. The writes before that run are
+   * omitted too if no other client has made one after the time `made`.
+   */
+  withoutBacklog(key: string, client: ClientId, made = 0): History<Op> {
+    const history = this.#log.storage.view(key);
+    const end = this.#log.histories.endOfLaterMade({ key, client }, made);
+    return withoutRange(history, end, history.length - OWN_WRITES_MAX);
   }
 
   /**

@@ -115,7 +115,7 @@ export class HistoryIndex<Op, Value> {
     return writes.filter((write) => write.client === client && write.clientTime === clientTime);
   }
 
-  /** Built on first use, since the puts and increments of sessions never need it. */
+  /** Built on first use, since the single puts and increments of sessions never need it. */
   get authors(): Authors {
     if (this.#authors !== null) return this.#authors;
     const authors = new Authors();

@@ -55,7 +55,10 @@ export interface Knowledge<Op> {
   readonly base: Write<Op> | null;
   readonly history: History<Op>;
   /** Bounds the scans of a long history. It may cover further writes. */
-  readonly index?: Pick<HistoryIndex<Op, unknown>, 'clients' | 'hasDevices' | 'latest' | 'lastBlind'> | null;
+  readonly index?: Pick<
+    HistoryIndex<Op, unknown>,
+    'authors' | 'clients' | 'hasDevices' | 'latest' | 'lastBlind'
+  > | null;
   /** True if the writer had this write of the history. */
   includes(write: Write<Op>): boolean;
   /** True if the write at this position of the history takes effect. */
@@ -327,7 +330,7 @@ function hasWon<Op, Value>(known: Known<Op>, position: number, rules: KeyRules<O
     const later = history.at(at) as Write<Op>;
     if (later.client !== client && isOverrulable(later, machine) && !known.takesEffect(at)) return true;
   }
-  for (let at = position - 1; at >= Math.max(0, position - LOSER_LOOKBACK); at--) {
+  for (let at = startOfReplaced(known, position, rules) - 1; at >= Math.max(0, position - LOSER_LOOKBACK); at--) {
     const write = history.at(at) as Write<Op>;
     const isOnlyOfClient = known.index?.clients.get(write.client).count === 1;
     if (!known.includes(write) || (!isOnlyOfClient && isReplaced(history, at, rules))) continue;
@@ -338,6 +341,18 @@ function hasWon<Op, Value>(known: Known<Op>, position: number, rules: KeyRules<O
     if (at === position - LOSER_LOOKBACK) return true;
   }
   return false;
+}
+
+/** The put or delete at `position` replaces all writes from the returned position up to it. Batch parts pile up there. */
+function startOfReplaced<Op, Value>(
+  { history, index }: Known<Op>,
+  position: number,
+  { order }: KeyRules<Op, Value>,
+): number {
+  const write = history.at(position) as Write<Op>;
+  if (write.part !== true || isVoid(write) || index?.clients.get(write.client).isInOrder !== true) return position;
+  const keptUpTo = Math.max(index.authors.lastOfOthers(write.client), ownWritesKeptUpTo(write, order));
+  return Math.min(position, countUpTo(history, keptUpTo));
 }
 
 /**

@@ -30,6 +30,8 @@ export function countEarlier<Op>(history: History<Op>, acceptTime: number): numb
 export function countUpTo<Op>(history: History<Op>, acceptTime: number | undefined): number {
   const last = history.at(-1);
   if (last === undefined || acceptTime === undefined || acceptTime >= last.acceptTime) return history.length;
+  // Most searches begin just before the newest write.
+  if (acceptTime >= (history.at(-2)?.acceptTime ?? 0)) return history.length - 1;
   return acceptTime === 0 ? 0 : countEarlier(history, acceptTime + 1);
 }
 

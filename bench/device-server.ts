@@ -20,6 +20,9 @@ import { compact, procBytes, type Server, startServer, statusOf } from './server
  */
 
 const DEVICES = 10_000;
+/** The numbers of idle devices beside which writes are measured, and the writes of each measurement. */
+const BESIDE = [200, 2_000] as const;
+const WRITES = 400;
 const KEYS = 10_000;
 const CHANGED = 10;
 const OTHER_WRITES = 50_000;
@@ -44,7 +47,7 @@ interface IdleCost {
 }
 
 export async function serverRows(devices = DEVICES): Promise<readonly Row[]> {
-  return [...(await idleRows(devices)), await returnRow()];
+  return [...(await idleRows(devices)), await writeRow(), await returnRow()];
 }
 
 async function idleRows(devices: number): Promise<readonly Row[]> {
@@ -83,10 +86,7 @@ async function idleCost(child: ChildProcess, port: number, devices: number): Pro
   };
   const [heapBefore, residentBefore] = await memory();
   const sockets: WebSocket[] = [];
-  while (sockets.length < devices) {
-    const length = Math.min(100, devices - sockets.length);
-    sockets.push(...(await Promise.all(Array.from({ length }, (_, i) => idleDevice(port, sockets.length + i)))));
-  }
+  await addIdleDevices(sockets, port, devices);
   await memory();
   const [start, cpuBefore] = [performance.now(), cpuMs(pid)];
   for (const [i, socket] of sockets.entries()) {
@@ -103,6 +103,47 @@ async function idleCost(child: ChildProcess, port: number, devices: number): Pro
     throw new Error('an idle device was disconnected');
   for (const socket of sockets) socket.terminate();
   return { cpu, heapBytes: (heap - heapBefore) / devices, residentBytes: (resident - residentBefore) / devices };
+}
+
+/** The idle devices send no pings here, since `idleRows` has their cost. */
+async function writeRow(): Promise<Row> {
+  const server = await startServer({
+    id: 'a',
+    dataDir: freshPath('write'),
+    antiEntropy: '1s',
+    options: ['--web', '0'],
+  });
+  const [pid, port] = [server.child.pid as number, await webPortOf(server)];
+  const servers = [`http://127.0.0.1:${port}`];
+  const device = await openDevice({ name: 'pad', dataDir: freshPath('device'), servers, follow: ['order/'] });
+  const sockets: WebSocket[] = [];
+  const msBeside = async (devices: number): Promise<number> => {
+    await addIdleDevices(sockets, port, devices);
+    const before = cpuMs(pid);
+    for (let i = 0; i < WRITES; i++) await (await device.collection('order/').put(`${devices}/${i}`, 'x')).accepted();
+    return (cpuMs(pid) - before) / WRITES;
+  };
+
+  // Warm up the JIT.
+  await msBeside(0);
+  const [few, many] = [await msBeside(BESIDE[0]), await msBeside(BESIDE[1])];
+
+  await device.close();
+  for (const socket of sockets) socket.terminate();
+  await server.kill();
+  return {
+    measure: `a write beside ${BESIDE[1].toLocaleString('en')} idle devices, server CPU`,
+    barista: `${many.toFixed(2)} ms`,
+    beside: `${few.toFixed(2)} ms (beside ${BESIDE[0]})`,
+    ratio: (many / few).toFixed(2),
+  };
+}
+
+async function addIdleDevices(sockets: WebSocket[], port: number, total: number): Promise<void> {
+  while (sockets.length < total) {
+    const length = Math.min(100, total - sockets.length);
+    sockets.push(...(await Promise.all(Array.from({ length }, (_, i) => idleDevice(port, sockets.length + i)))));
+  }
 }
 
 function idleDevice(port: number, number: number): Promise<WebSocket> {

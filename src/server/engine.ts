@@ -12,9 +12,13 @@ const FLAGS = [
 ];
 /**
  * Delays optimization. Otherwise the replicas of a master, all compiling at once, would spend a third of their first
- * 20,000 operations on it. V8 in Node 22 and later lacks this flag, and prints an error.
+ * 20,000 operations on it. The flags are by major version of Node, since V8 prints an error for one that it lacks.
  */
-const MASTERED_FLAGS = process.versions.node.startsWith('20.') ? ['--interrupt-budget=500000'] : [];
+const DELAYING_FLAGS: Readonly<Record<number, readonly string[]>> = {
+  20: ['--interrupt-budget=500000'],
+  24: ['--invocation-count-for-turbofan=30000'],
+};
+const MASTERED_FLAGS = DELAYING_FLAGS[Number.parseInt(process.versions.node, 10)] ?? [];
 
 /** The maximum memory use, including buffers, at which a heap counts as small. */
 const SMALL_BYTES = 256 * 1024 * 1024;

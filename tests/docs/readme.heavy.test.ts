@@ -37,7 +37,7 @@ test('the script prints what the quickstart says', async () => {
 
 test('the table of ideas names files that exist, and scripts that pass', async () => {
   const rows = [...readme.matchAll(/^\|[^|]+\| `([^`]+)` \| `([^`]+)` \|$/gm)];
-  expect(rows.length).toBe(9);
+  expect(rows.length).toBe(11);
   expect(rows.map(([, file]) => file).filter((file) => !existsSync(join(ROOT, file)))).toEqual([]);
   const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
   for (const [, , command] of rows) {

@@ -4,8 +4,12 @@ import type { DriverContext } from './context.js';
 /** A pause lasts this many ticks, unless no write arrives in one of them. */
 const TICK_MS = 10;
 const PAUSE_TICKS = 3;
-/** If writes stop during two pauses in a row, the next one begins only after this multiple of `unpacedWrites`. */
-const BACKOFF_FACTOR = 32;
+/**
+ * If writes stop during this many pauses in a row, the next one begins only after a multiple of `unpacedWrites`. On a
+ * busy machine, a few pauses stall by chance.
+ */
+const STALLS_MAX = 8;
+const BACKOFF_FACTOR = 16;
 
 interface NoticePacerParts extends Pick<DriverContext, 'timers' | 'settings'> {
   /** True if no neighbour has answered its last notice yet. */
@@ -28,7 +32,7 @@ export class NoticePacer {
   /** Null outside a pause. */
   #cancelTick: Cancel | null = null;
   #isWrittenInTick = false;
-  #hasLastPauseStalled = false;
+  #stalls = 0;
 
   constructor(parts: NoticePacerParts) {
     this.#parts = parts;
@@ -73,8 +77,8 @@ export class NoticePacer {
     if (!hasStalled && ticksLeft > 0) return this.#pause(ticksLeft);
 
     // Clients that watch for each write at a neighbour stop writing in every pause, which then only delays them.
-    if (hasStalled && this.#hasLastPauseStalled) this.#unpaced = BACKOFF_FACTOR * this.#parts.settings.unpacedWrites;
-    this.#hasLastPauseStalled = hasStalled;
+    this.#stalls = hasStalled ? this.#stalls + 1 : 0;
+    if (this.#stalls >= STALLS_MAX) this.#unpaced = BACKOFF_FACTOR * this.#parts.settings.unpacedWrites;
     if (!hasStalled) this.#pause(PAUSE_TICKS);
     this.#parts.notify();
   }

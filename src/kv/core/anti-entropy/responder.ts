@@ -62,14 +62,15 @@ export class Responder<Op, Value> {
    *
    * Bayou's rule: the requester sends its version vector, and gets the writes of the log that the vector does not cover.
    * There are three exceptions. A replica that is itself catching up serves nothing. A transfer of several batches
-   * continues after the last one. A requester that lacks writes which have left the log first gets the snapshot.
+   * resumes where it stopped. A requester that lacks compacted writes first gets the snapshot that has replaced them.
    */
   serve(request: PullRequest, now: number, isReadOnly: boolean): PullBatch<Op> | Refused {
     const { self, log, clock, members, incoming, comparisons } = this.#parts;
     const { resume, compare } = request;
 
-    // This replica has taken only part of a peer's snapshot and the writes after it. If it served now, the requester
-    // would count compacted writes as received that are not all here, or get only part of an atomic batch.
+    // This replica has taken only part of a peer's snapshot and the writes after it, so its snapshot is ahead of its own
+    // vector. If it served now, the requester would count writes as received that are not all here, or get only some
+    // keys of an atomic write.
     if (log.isAheadOf(log.seen) || incoming.staging.isInstalling) {
       return refused('ERR_BEHIND', `replica ${replicaIdOf(self)} is catching up`);
     }

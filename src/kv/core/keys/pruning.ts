@@ -199,7 +199,7 @@ export interface PruningScope {
  * The rule: a put or delete replaces the earlier ones of its own client. So the scan goes from the newest write to the
  * oldest, remembers each client that has a new write, and collects the writes of that client which it meets afterwards.
  *
- * A new write replaces nothing while its transfer is unfinished. `unclaimed` is the accept time of the first such write,
+ * A new write replaces nothing while its transfer is unfinished. `unclaimed` is the accept time of the oldest such write,
  * from which the caller must search again later.
  */
 export function replacedSince<Op, Value>(
@@ -233,8 +233,8 @@ export function replacedSince<Op, Value>(
     const own = byClient.get(write.client);
     if (own === undefined && !isAdded) continue;
     const by = own === undefined || machine.isTotal(write.operation) ? undefined : replacerOf(write, own, order);
-    // A part of a batch stays until all parts are replaced. It was tried when an earlier write replaced it, and trying
-    // it again with each later write on the key would only cost time.
+    // A part of a batch stays until all parts are replaced. If this one was replaced before the new writes came, it
+    // waits for a part on another key. The write that replaces that part prunes both, so it is not collected again.
     if (by !== undefined && (write.part !== true || write.clientTime >= (own?.reachedBefore ?? 0)))
       covered.push({ at, by });
 

@@ -414,15 +414,17 @@ export class WriteLog<Op, Value> {
    * compacted, and because clients retry.
    */
   #insertReceived(received: Write<Op>, receipt: Receipt, late: Map<string, Late<Op>>): void {
-    // The version vector says which writes are here. A repair brings writes that it covers but that went missing, so
-    // then only the compacted writes are skipped.
+    // The version vector says which writes are here. A repair fetches writes that went missing although the vector
+    // covers them, so it skips only the compacted ones.
     const held = receipt.isRepair === true ? this.baseVector : this.seen;
     if (held.includes(received)) return;
 
     // A device may send a write to a second server at any time, also after the first copy was compacted everywhere.
-    // Inserting that copy would apply the operation twice.
+    // Inserting that copy would apply the operation twice. Only a copy with an earlier stamp is inserted: it takes the
+    // place of the compacted one.
     const isOfDevice = this.baseTime > 0 && isDeviceClient(received.client);
     if (isOfDevice && this.isCompactedCopy(received) && !this.precedesCopy(received)) return;
+    // A put that a device made offline loses to a compacted write that was made later, and is marked as overruled.
     const placed = isOfDevice ? this.#againstBase(received) : received;
 
     // The rule: the stamp decides the position. The key is noted, to be pruned once the transfer is complete.
@@ -432,15 +434,15 @@ export class WriteLog<Op, Value> {
     const position = positionOf(history, write, this.order);
     const there = history.at(position);
     if (there !== undefined && this.order(there, write) === 0) {
-      // An interrupted transfer has delivered this write before. If it came without its value, it takes the value now,
-      // since the write that overwrote it may never arrive.
+      // An interrupted transfer has delivered this write before. That sender may have dropped its value as overwritten.
+      // It takes the value now, since the write that overwrote it may never arrive.
       if (there.valueDropped === true && write.valueDropped !== true) this.exchange(write, position);
       return;
     }
 
     // The write's own client has overwritten it here, so it would be pruned at once.
     if (there !== undefined && this.#mayBeReplaced(write) && isPrunedOnArrival(this, history, position, write)) return;
-    // Another write has its stamp, or it is a retry of a compacted write. In both cases the one that came first stays.
+    // A faulty peer has used its stamp for another key, or it is a retry of a compacted write. The local write stays.
     if (this.#isTaken(write) || (this.baseTime > 0 && !this.#checkAgainstBase(write, receipt))) return;
 
     // An insertion far from the end shifts a long history. Such writes are queued in `late`, and inserted together.

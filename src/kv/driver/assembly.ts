@@ -153,6 +153,7 @@ export class DriverParts {
       compact: (isAsked, done) => this.upkeep.compact(isAsked, done),
       throttle: (next) => (config.storage.throttle === undefined ? next() : config.storage.throttle(next)),
       neighbours: () => awaitedLinks(current.replica, links.values()).map(({ peer }) => peer),
+      logSize: () => current.replica.status.logSize,
       hasToCompact: () => current.replica.hasToCompact(config.clock.now()),
     });
   }

@@ -2,6 +2,21 @@ import type { ReplicaId } from '../../base/ids.js';
 import type { Cancel } from '../../base/time.js';
 import type { DriverContext } from './context.js';
 
+/** A background step that has blocked the thread for this many milliseconds is followed by a rest. */
+const SLOW_STEP_MS = 20;
+/** The longest rest, as a multiple of its step's duration and in milliseconds. */
+const REST_FACTOR = 4;
+const REST_MS_MAX = 1_000;
+const REST_TICK_MS = 5;
+/** A rest ends once new writes have replaced this share of those that its step removed, so that the log still shrinks. */
+const REFILLED_SHARE = 7 / 8;
+
+/** A rest lasts until this time has passed, or until the log has this many writes. */
+interface Rest {
+  ms: number;
+  logSize: number;
+}
+
 interface CompactorParts extends DriverContext {
   /** Compacts some of the stable writes, and calls `done` once that is durable, with true if more are left. */
   compact(isAsked: boolean, done: (more: boolean) => void): void;
@@ -9,6 +24,7 @@ interface CompactorParts extends DriverContext {
   throttle(next: () => void): void;
   neighbours(): readonly ReplicaId[];
   hasToCompact(): boolean;
+  logSize(): number;
 }
 
 /** Periodically requests stability reports, compacts in steps, and schedules a comparison with one neighbour. */
@@ -69,12 +85,30 @@ export class Compactor {
   }
 
   #step(): void {
+    const { clock, timers, logSize } = this.#parts;
     const requests = this.#requests;
+    const [begunAt, sizeBefore] = [clock.now(), logSize()];
+    const rest: Rest = { ms: 0, logSize: 0 };
     this.#parts.compact(requests > 0, (more) => {
       // A request that arrived during the last step needs a step of its own.
       if ((!more && requests === this.#requests) || this.#closed) return this.#end();
-      this.#parts.throttle(() => this.#parts.timers.soon(() => (this.#closed ? this.#end() : this.#step())));
+      this.#parts.throttle(() => timers.soon(() => this.#stepAfter(rest)));
     });
+
+    const tookMs = clock.now() - begunAt;
+    if (tookMs < SLOW_STEP_MS) return;
+    rest.ms = Math.min(REST_FACTOR * tookMs, REST_MS_MAX);
+    rest.logSize = logSize() + REFILLED_SHARE * (sizeBefore - logSize());
+  }
+
+  /**
+   * More than a minute of writes becomes due at once. If their steps followed each other directly, each client would get
+   * one answer per step until all were compacted. A compaction that a caller waits for does not rest.
+   */
+  #stepAfter({ ms, logSize }: Rest): void {
+    if (this.#closed) this.#end();
+    else if (ms <= 0 || this.#requests > 0 || this.#parts.logSize() >= logSize) this.#step();
+    else this.#parts.timers.after(REST_TICK_MS, () => this.#stepAfter({ ms: ms - REST_TICK_MS, logSize }));
   }
 
   #end(): void {

@@ -30,12 +30,15 @@ export class LmdbRuns {
   readonly #database: Database<Buffer, Buffer>;
   readonly #writer = new ByteWriter(RECORDS_BYTES);
   readonly #reader = new ByteReader();
+  /** By ordinal, an accept time after which the run has no write. Each pull asks for writes that are not stored yet. */
+  readonly #ends = new Map<number, number>();
 
   constructor(database: Database<Buffer, Buffer>) {
     this.#database = database;
   }
 
   *run(ordinal: number, after: number, upTo: number): Generator<RunWrites, undefined> {
+    if (after >= this.#endOf(ordinal)) return undefined;
     let records = this.#recordsFrom(ordinal, this.#startOf(ordinal, after) ?? after + 1, upTo, RECORDS_READ);
     while (records.length > 0) {
       for (const record of records) {
@@ -64,6 +67,7 @@ export class LmdbRuns {
   /** Applies changes, inside a transaction of the database. */
   change(ordinal: number, changes: RunChanges): void {
     const { times, keys, present } = changes;
+    this.#ends.set(ordinal, Math.max(this.#endOf(ordinal), times.at(-1) ?? 0));
     for (let from = 0; from < times.length; ) {
       const first = times[from] as number;
       const start = this.#startOf(ordinal, first);
@@ -92,6 +96,16 @@ export class LmdbRuns {
       void this.#database.put(keyOf(ordinal, times[at] as number), this.#encode(writes, at, end));
       at = end;
     }
+  }
+
+  #endOf(ordinal: number): number {
+    let end = this.#ends.get(ordinal);
+    if (end === undefined) {
+      const start = this.#startOf(ordinal, Number.POSITIVE_INFINITY) ?? 0;
+      end = this.#recordsFrom(ordinal, start, start, 1)[0]?.times.at(-1) ?? 0;
+      this.#ends.set(ordinal, end);
+    }
+    return end;
   }
 
   /** The start of the last record that begins at or before `time`. */

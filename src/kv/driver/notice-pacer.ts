@@ -9,7 +9,9 @@ const PAUSE_TICKS = 3;
  * busy machine, a few pauses stall by chance.
  */
 const STALLS_MAX = 8;
-const BACKOFF_FACTOR = 16;
+const BACKOFF_FACTOR = 64;
+/** There are no pauses while callers wait for replication at least once in this multiple of `unpacedWrites`. */
+const AWAITED_FACTOR = 32;
 
 interface NoticePacerParts extends Pick<DriverContext, 'timers' | 'settings'> {
   /** True if no neighbour has answered its last notice yet. */
@@ -33,6 +35,8 @@ export class NoticePacer {
   #cancelTick: Cancel | null = null;
   #isWrittenInTick = false;
   #stalls = 0;
+  /** The number of writes since a caller last waited for replication. */
+  #sinceAwaited = Number.POSITIVE_INFINITY;
 
   constructor(parts: NoticePacerParts) {
     this.#parts = parts;
@@ -41,6 +45,7 @@ export class NoticePacer {
 
   /** Announces a write, now or at the end of the current pause. */
   accepted(): void {
+    this.#sinceAwaited += 1;
     if (this.#cancelTick !== null) {
       this.#isWrittenInTick = true;
       return;
@@ -55,7 +60,12 @@ export class NoticePacer {
 
   /** Ends the pause, because a caller waits until its write is replicated. Frequent callers prevent all pauses. */
   hurry(): void {
-    this.#unpaced = Math.max(this.#unpaced, this.#parts.settings.unpacedWrites);
+    if (this.#sinceAwaited === 0) return;
+    const { unpacedWrites } = this.#parts.settings;
+    const frequent = AWAITED_FACTOR * unpacedWrites;
+    this.#unpaced = Math.max(this.#unpaced, this.#sinceAwaited <= frequent ? frequent : unpacedWrites);
+    this.#sinceAwaited = 0;
+
     if (this.#cancelTick === null) return;
     this.close();
     this.#parts.notify();

@@ -47,7 +47,7 @@ export interface DriverSettings {
 export const DEFAULT_SETTINGS: DriverSettings = {
   antiEntropyMs: null,
   updateNotices: true,
-  unpacedWrites: 64,
+  unpacedWrites: 16,
   heartbeatMs: null,
   compactMs: null,
   pullTimeoutMs: 2_000,

@@ -48,13 +48,14 @@ describe('a replica that accepts a write each millisecond', () => {
   });
 
   // A rare call finds a pause, and ends it. The notice then leaves one round trip of that client later.
+  // So do the first two calls of a regular caller, which adds less than a millisecond to the mean.
   test.each([
-    ['a regular', 10, 0],
-    ['a rare', 200, 2 * DELAY],
+    ['a regular', 100, 1],
+    ['a rare', 600, 2 * DELAY],
   ])('does not keep %s caller of replicated() waiting for a pause', (_, everyMs, extraMs) => {
     const waited = (settings) => {
       const { world, a, put, loadFor, msOf } = mesh(1, settings);
-      loadFor(5_000);
+      loadFor(22 * (everyMs + 40));
       let total = 0;
       for (let round = 0; round < 20; round++) {
         world.sleep(everyMs + round);

@@ -30,21 +30,22 @@ export class SessionRequests {
     what: string,
     options: CallOptions,
     ask: Ask<T>,
-    how: Omit<AskOptions<T>, 'what' | 'deadline' | 'isEnough'> = {},
+    how?: Omit<AskOptions<T>, 'what' | 'deadline' | 'isEnough'>,
   ): Promise<T> {
     const deadline = new Deadline(options.timeoutMs ?? this.defaults.timeoutMs, options.signal);
     const onMissing = checkedOnMissing(options.onMissing ?? this.defaults.onMissing);
     const waitMs = checkedMs('waitMs', options.waitMs ?? this.defaults.waitMs);
 
-    const request = { what, deadline, ...how };
-    if (onMissing === 'report') return this.route.ask(ask, request);
-    const another = { isEnough: (reply: T) => reply.kind !== 'missing', ...request };
-    if (onMissing === 'try-another') return this.route.ask(ask, another);
+    // A watch may switch to another replica immediately, instead of waiting at the first.
+    const triesOthers = onMissing === 'try-another' || (onMissing !== 'report' && how?.isWatch === true);
+    const request: AskOptions<T> = triesOthers ? { what, deadline, isEnough: isServed } : { what, deadline };
+    if (how !== undefined) Object.assign(request, how);
+    // Returning the promise itself would take two more microtasks.
+    if (onMissing === 'report' || onMissing === 'try-another') return await this.route.ask(ask, request);
 
     const until = performance.now() + waitMs;
     for (let waits = 0; ; waits++) {
-      // A watch may switch to another replica immediately.
-      const reply = await this.route.ask(ask, how.isWatch === true ? another : request);
+      const reply = await this.route.ask(ask, request);
       if (!isMissing(reply) || reply.lost === true) return reply;
       const leftMs = until - performance.now();
       if (leftMs <= 0) return reply;
@@ -53,7 +54,7 @@ export class SessionRequests {
       // embedded one replies within the same turn, so without a pause it would never receive what it needs.
       if (waits > 0) await pause(what, deadline, Math.min(leftMs, REPEAT_MS));
       const budgetMs = Math.min(leftMs, deadline.leftMs, SLICE_MS);
-      await this.#waitFor(reply.missing, Math.ceil(budgetMs), deadline, how.pin);
+      await this.#waitFor(reply.missing, Math.ceil(budgetMs), deadline, request.pin);
     }
   }
 
@@ -69,6 +70,10 @@ export class SessionRequests {
 
 function isMissing(reply: { readonly kind: string }): reply is MissingReply {
   return reply.kind === 'missing';
+}
+
+function isServed(reply: { readonly kind: string }): boolean {
+  return !isMissing(reply);
 }
 
 export function missingOf({ missing, lost }: MissingReply): Missing {

@@ -87,7 +87,8 @@ export class Compactor {
   #step(): void {
     const { clock, timers, logSize } = this.#parts;
     const requests = this.#requests;
-    const [begunAt, sizeBefore] = [clock.now(), logSize()];
+    const begunAt = clock.now();
+    const sizeBefore = logSize();
     const rest: Rest = { ms: 0, logSize: 0 };
     this.#parts.compact(requests > 0, (more) => {
       // A request that arrived during the last step needs a step of its own.

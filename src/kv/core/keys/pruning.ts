@@ -229,11 +229,11 @@ export function replacedSince<Op, Value>(
       continue;
     }
 
-    // The rule: a later write of the same client replaces this one.
+    // The rule: a write is replaced by a later write of the same client.
     const own = byClient.get(write.client);
     if (own === undefined && !isAdded) continue;
     const by = own === undefined || machine.isTotal(write.operation) ? undefined : replacerOf(write, own, order);
-    // A part of a batch stays until all parts are replaced. If this one was replaced before the new writes came, it
+    // A part of a batch stays until all parts are replaced. If the part was replaced before the new writes came, it
     // waits for a part on another key. The write that replaces that part prunes both, so it is not collected again.
     if (by !== undefined && (write.part !== true || write.clientTime >= (own?.reachedBefore ?? 0)))
       covered.push({ at, by });

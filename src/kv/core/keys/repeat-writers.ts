@@ -20,7 +20,7 @@ export class RepeatWriters {
     return LIST_BYTES * this.#acceptTimes.size;
   }
 
-  /** `before` describes the client's writes without this one. */
+  /** `before` describes the client's writes, excluding the added write. */
   added({ client, acceptTime }: Write<unknown>, before: ClientWrites): void {
     if (before.count === 0) return;
     const times = this.#acceptTimes.get(client);

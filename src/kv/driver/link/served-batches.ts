@@ -52,7 +52,7 @@ export class ServedBatches<Op> {
 
     furthest.time = Math.max(furthest.time, time);
     if (isLaterKey) furthest.key = key;
-    // The peer needs no snapshot any more, so a later one begins anew.
+    // The peer needs no snapshot any more, so the next snapshot transfer restarts from its first page.
     else if (store === null && batch.store === null) furthest.key = '';
   }
 }

@@ -57,6 +57,32 @@ describe('writes whose transfer was never completed', () => {
   });
 });
 
+test('two replicas whose syncs from each other were cut beyond the horizon serve their sessions once they meet', () => {
+  const sites = Object.assign(new Sites(), { horizonMs: MINUTE });
+  const [till, office] = sites.cluster('till', 'office');
+  for (const site of [till, office]) site.write('open', put('yes'));
+  sites.exchange(till, office);
+  const reader = new Session('reader');
+  for (const [name, site] of Object.entries({ till, office })) {
+    const writer = new Session(name);
+    const write = (key, text) => site.replica.accept(writer.write(`${name}/${key}`, put(text)), ++sites.now).stamp;
+    reader.recordRead(`${name}/basket`, write('basket', 'tea'));
+    write('note', 'kept');
+    write('basket', 'tea,soup');
+  }
+  office.pullSome(till, 1);
+  till.pullSome(office, 1);
+  for (const site of [till, office]) sites.run([site]);
+  expect([till, office].map((site) => site.replica.status.gaps.length)).toEqual([1, 1]);
+
+  sites.run([till, office]);
+  const keys = ['till/basket', 'office/basket'];
+  for (const site of [till, office]) {
+    expect(site.replica.reader.readMany({ keys, needs: reader.readMany(keys) }, sites.now).kind).toBe('values');
+    expect(keys.map((key) => site.get(key))).toEqual(['tea,soup', 'tea,soup']);
+  }
+});
+
 describe('a snapshot transfer that is interrupted', () => {
   function cut(parts) {
     const sites = new Sites();

@@ -96,3 +96,30 @@ test('fields may change places after a late delete, also if a patch went with a 
 test('a put that keeps the position of its retry expires with that, also under a wrong clock', () => {
   expect(runOperators(9500014, 'awayExpiring')).toBeNull();
 });
+
+test('a write after an expiry counts, although a replica whose clock was fast places that expiry after it', () => {
+  expect(runOperators(360766747, 'awayExpiring')).toBeNull();
+
+  // All three have a value that lasts a second. The clock of the third leaps ahead, and is set back.
+  const start = [
+    ...['42 write 1 cart-1 lasting 2 app', '1 write 2 cart-1 increment 2 app', '906 pull 2 1', '42 pull 2 0'],
+    ...['5 pull 0 2', '24 clock 2 2m 0', '58 pull 1 0', '25 pull 0 1 1', '11 write 2 cart-2 lasting 2 app'],
+    '286 clock 2 30s 0',
+  ];
+  // The late write reaches the third in a base, or in the log.
+  const endings = [
+    ['711 compact 0 5', '59 compact 2 5'],
+    ['770 compact 2 5', '1 pull 2 0', '2000 compact 0 5'],
+  ];
+  const keys = ['cart-0', 'cart-1', 'cart-2'];
+  for (const kind of ['putIfAbsent', 'increment', 'lasting']) {
+    const apart = [
+      ...[`14 write 0 cart-1 ${kind} 2 new`, '23 write 2 cart-0 lasting 2 new', '59 write 2 cart-1 putIfAbsent 1 app'],
+      ...['12 write 2 cart-1 increment 1 new', '791 write 1 cart-0 increment 0 new'],
+    ];
+    for (const ending of endings) {
+      const story = { world: 'awayExpiring', keys, sides: [0, 0, 0], steps: [...start, ...apart, ...ending] };
+      for (const hub of [0, 1]) expect(playStory({ ...story, hub })).toBeNull();
+    }
+  }
+});

@@ -1,7 +1,7 @@
 import { Effects, setsValue } from '../keys/effects.js';
 import { startAt } from '../keys/key-history.js';
 import { isIncluded, isRepeat, latestOf, NO_WRITES, summaryOf } from '../keys/summary.js';
-import { mergeWrites, replayOf, unfold } from '../keys/trail.js';
+import { mergeWrites, replayOf, type Unfolded, unfold } from '../keys/trail.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { type AcceptStamp, hasSameStamp, type Write } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';
@@ -107,25 +107,22 @@ function replayFloor<Op, Value>(
   if (floor?.summary === undefined || floor.summary.opaqueUpTo > 0) return null;
   const { anchor, shares, kind, isInexact } = floor.summary;
   const start = unfold(base, rules);
-  const added = replayable(
-    logged,
-    (write) => isIncluded(floor, write, rules) && !isIncluded(base, write, rules),
-    rules,
-  );
+  const isInBase = (stamp: AcceptStamp): boolean => hasMet(base, start, stamp, rules);
+  const added = replayable(logged, (write) => isIncluded(floor, write, rules) && !isInBase(write), rules);
   const operations = added.filter(({ operation }) => !machine.isBlind(operation));
   const writes = mergeWrites(start.writes, operations, order);
   if (!writes.some((write) => isIncluded(floor, write, rules))) return null;
   // Increments give the same sum in any order.
   const isIncrement = ({ operation }: Write<Op>): boolean => typeof machine.effectOf(operation) === 'number';
   if (kind === 'sum' && !isInexact && writes.every(isIncrement)) return null;
-  const isHeld = (stamp: AcceptStamp, within = base): boolean =>
-    isIncluded(within, stamp, rules) || added.some((write) => hasSameStamp(write, stamp));
+  const isAdded = (stamp: AcceptStamp): boolean => added.some((write) => hasSameStamp(write, stamp));
   // The log may hold only the end of a share: the local base is dropped if the peer may have forgotten a delete.
   const firsts = shares.map(({ origin, first, acceptTime }) => ({ origin, acceptTime: first || acceptTime }));
-  if (![...shares, ...firsts].every((stamp) => isHeld(stamp))) return null;
+  if (![...shares, ...firsts].every((stamp) => isInBase(stamp) || isAdded(stamp))) return null;
   // An expiry in the trail covers the puts before it, also one that `base` has never met and that had replaced the expired
   // value. The replay would lose that put, so it must be in the floor.
-  if (anchor !== null && !isHeld(anchor, anchor.written === undefined ? start.floor : base)) return null;
+  const holder = anchor?.written === undefined ? start.floor : base;
+  if (anchor !== null && !isIncluded(holder, anchor, rules) && !isAdded(anchor)) return null;
   // A base may lack the start of a share too: a put or delete had overwritten it, and a correction then moved that back.
   const own = base === null ? NO_WRITES : summaryOf(base, rules);
   const isLacking = (first: AcceptStamp): boolean =>
@@ -140,9 +137,27 @@ function replayFloor<Op, Value>(
   const isUnchanged =
     base !== null &&
     added.length === 0 &&
-    trail.every((write) => isIncluded(base, write, rules) || isRepeat(base, write)) &&
+    trail.every((write) => isInBase(write) || isRepeat(base, write)) &&
     repeats.every((stamp) => base.summary?.repeats.some((known) => hasSameStamp(known, stamp)));
   return isUnchanged ? base : buildBase({ floor: replay.base, writes: replay.history, repeats, settled: 0 }, rules);
+}
+
+/**
+ * True if the base includes the write, and a replay with it would change nothing. An expiry in the trail covers all stamps before
+ * it, but its place is an estimate. After a clock was fast, it also covers writes that other replicas made after the value
+ * had expired. Those would be lost, so a write before such an expiry counts only if the floor or the trail has it.
+ */
+function hasMet<Op, Value>(
+  base: Write<Op> | null,
+  { floor, writes }: Unfolded<Op>,
+  stamp: AcceptStamp,
+  rules: KeyRules<Op, Value>,
+): boolean {
+  const { anchor, repeats } = base?.summary ?? NO_WRITES;
+  if (anchor?.written === undefined || rules.order(stamp, anchor) > 0) return isIncluded(base, stamp, rules);
+
+  const isSame = (known: AcceptStamp): boolean => hasSameStamp(known, stamp);
+  return isIncluded(floor, stamp, rules) || writes.some(isSame) || repeats.some(isSame);
 }
 
 /** The wanted writes of the log; none if the effect of one of them depends on more than the writes before it. */

@@ -15,3 +15,7 @@ test('no history shows a session a value whose delete it has read', { timeout: 3
 test('a session that has read a recreated key may read it again at a replica that lacks the delete', () => {
   expect(runSessions(322473771)).toBeNull();
 });
+
+test('a session that has read a delete does not depend on a later removal that an unfinished sync hides', () => {
+  expect(runSessions(360766861)).toBeNull();
+});

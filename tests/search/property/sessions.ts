@@ -43,6 +43,7 @@ interface Made extends AcceptStamp {
   readonly key: string;
   /** True for a delete, and for a put that expires. */
   readonly removes: boolean;
+  readonly leavesValue: boolean;
 }
 
 /** What a replica is known to hold when it serves a read. */
@@ -169,7 +170,8 @@ class History {
         return `${replica.id} took a write without ${what}`;
     }
     for (const { key, operation } of partsOf(request)) {
-      this.#made.push({ ...stamp, key, removes: operation.kind === 'delete' || 'ttlMs' in operation });
+      const removes = operation.kind === 'delete' || 'ttlMs' in operation;
+      this.#made.push({ ...stamp, key, removes, leavesValue: !removes && operation.kind !== 'setRemove' });
       session.recordWrite(key, stamp, kvMachine.isBlind(operation));
     }
     return null;
@@ -281,12 +283,18 @@ class History {
     return null;
   }
 
-  /** The writes that a replica claims, and with `withReceived` those in its log. A gap or a snapshot transfer voids claims. */
+  /**
+   * The writes that a replica claims, and with `withReceived` those in its log. A gap or a snapshot transfer voids claims.
+   * Reads may hide an unclaimed write, so it counts only if the claimed ones would have given the key a value.
+   */
   #heldAt({ replica, storage }: Node, withReceived = false): Held {
     const { gaps = [], awaited = null } = storage.loadState()?.compaction ?? {};
     const seen = gaps.length > 0 || awaited !== null ? new VersionVector() : replica.seen().clone();
     const isLogged = (write: Made): boolean => storage.history(write.key).some((it) => order(it, write) === 0);
-    return (write) => seen.includes(write) || (withReceived && isLogged(write));
+    const claimedOn = (key: string): Made[] => this.#made.filter((it) => it.key === key && seen.includes(it));
+    const isShown = (write: Made): boolean =>
+      replica.seen().includes(write) || claimedOn(write.key).sort(order).at(-1)?.leavesValue === true;
+    return (write) => seen.includes(write) || (withReceived && isLogged(write) && isShown(write));
   }
 
   /** The key was absent at a replica that held some write of it, so the session has read a removal at or after that. */

@@ -71,7 +71,7 @@ test('release 0.1.0 takes a signed bundle like any other', async () => {
     await start(CLI, 'a', 0, join(folder, 'a'), []),
     await start(released, 'b', 0, join(folder, 'b'), []),
   ];
-  initFolder(join(folder, 'certs'), 'default', [{ kind: 'user', name: 'ann' }], 1);
+  initFolder(join(folder, 'certs'), 'default', [{ kind: 'user', name: 'ann' }], 365);
   await runHere(['put', 'k', 'v', '--at', at(from)]);
   const bundle = join(folder, 'bundle');
   const made = await runHere(['export', bundle, '--sign', join(folder, 'certs/user-ann.crt'), '--at', at(from)]);

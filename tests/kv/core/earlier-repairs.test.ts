@@ -84,7 +84,8 @@ describe('a member that holds writes which their replica has restamped', () => {
     restamp(a);
     c.pullSome(a, 1);
     for (let round = 0; round < 4; round++) c.pull(b);
-    expect(c.get('count')).toBe('absent');
+    // Reads would hide the write, because no vector claims it.
+    expect([c.get('count'), c.storage.history('count')]).toEqual(['absent', []]);
     c.pull(a);
     expect(c.get('count')).toBe('3');
   });

@@ -175,3 +175,25 @@ test('a snapshot whose sender was lost before its log reaches other replicas', (
   for (let step = 0; step < 3; step++) fresh.pullSome(office, 100);
   expect(fresh.get('note')).toBe('kept');
 });
+
+test('a put is no conflict if its replacement is unclaimed, and a salvaged write has overwritten that', () => {
+  const sites = new Sites();
+  const [office, till, van] = sites.cluster('office', 'till', 'van');
+  const [ana, ben] = [new Session('ana'), new Session('ben')];
+  const write = (site, session, key, text) => site.replica.accept(session.write(key, put(text)), ++sites.now);
+  write(till, ana, 'k', 'first');
+  sites.exchange(office, till, van);
+  write(till, ana, 'k', 'second');
+  van.pull(till);
+  write(van, ben, 'k', 'third');
+  for (const site of [till, van]) site.write('other', put('unsent'));
+  office.pullSome(van, 2);
+  office.pullSome(till, 1);
+  office.retire(van);
+  sites.run([office], MINUTE);
+  expect(office.get('k')).toBe('third');
+
+  write(office, ben, 'k', '4');
+  office.write('k', increment(1));
+  expect(office.conflicts).toEqual([]);
+});

@@ -356,8 +356,8 @@ function startOfReplaced<Op, Value>(
 }
 
 /**
- * The writes that a chain of unclaimed writes, from `last` backwards, was written over. A device may have seen them
- * at another server, but conflicts are listed among claimed writes, where the chain may be missing.
+ * The writes that a chain of unclaimed writes, from `last` backwards, was written over. The client may have seen the
+ * chain at another replica, but conflicts are listed among claimed writes, where the chain may be missing.
  */
 function predecessorsOfUnclaimed<Op, Value>(
   log: Log<Op, Value>,

@@ -1,4 +1,4 @@
-import { chmodSync, closeSync, existsSync, fsyncSync, mkdirSync, openSync, readdirSync, statSync } from 'node:fs';
+import { chmodSync, closeSync, fsyncSync, mkdirSync, openSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { systemCodeOf } from '../../base/file-error.js';
 
@@ -11,16 +11,26 @@ export function makeDirectory(path: string, mode = 0o700): void {
   const whole = resolve(path);
   const parent = dirname(whole);
   try {
-    mkdirSync(whole, { mode });
+    makeInParent(whole, mode);
   } catch (thrown) {
-    if (statSync(whole, { throwIfNoEntry: false })?.isDirectory() === true) return;
-    // A dangling symbolic link causes EEXIST; `statSync` throws the more useful error.
-    if (systemCodeOf(thrown) === 'EEXIST') statSync(whole);
-    if (systemCodeOf(thrown) !== 'ENOENT' || existsSync(parent)) throw thrown;
+    if (systemCodeOf(thrown) !== 'ENOENT' || parent === whole) throw thrown;
+    // Replicas that start together may share the missing parent. Another may have created it by now, so try again anyway.
     makeDirectory(parent, mode);
-    mkdirSync(whole, { mode });
+    makeInParent(whole, mode);
   }
-  syncDirectory(parent);
+}
+
+/** Creates one directory durably, unless it exists. */
+function makeInParent(path: string, mode: number): void {
+  try {
+    mkdirSync(path, { mode });
+  } catch (thrown) {
+    if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) return;
+    // A dangling symbolic link causes EEXIST; `statSync` throws the more useful error.
+    if (systemCodeOf(thrown) === 'EEXIST') statSync(path);
+    throw thrown;
+  }
+  syncDirectory(dirname(path));
 }
 
 /** Makes the creation and removal of files in a directory durable. Windows has no such call, and needs none. */

@@ -92,7 +92,8 @@ test('a standby that is sent an invalid record stops counting, and copies the da
   expect(setAside(id)).toHaveLength(1);
 });
 
-test('a standby that cannot replay a commit which it has acknowledged completes no election', async () => {
+/** Leaves a standby as the only one with a commit, which follows a damaged record. Resolves to a function that resumes its replay. */
+async function commitBeyondDamage() {
   const [id, other] = standbys;
   await members.stop(other);
   await expect
@@ -103,12 +104,43 @@ test('a standby that cannot replay a commit which it has acknowledged completes 
   const damage = await writeRecord();
   await members.query(primary, "insert into orders values ('paid')");
   damage(id);
+  return () => signal(replay, 'SIGCONT');
+}
+
+const untilProblem = (id, text) =>
+  expect.poll(async () => (await members.stateOf(id)).problem ?? '', SOON).toContain(text);
+
+test('a standby that cannot replay a commit which it has acknowledged completes no election', async () => {
+  const [id, other] = standbys;
+  const resumeReplay = await commitBeyondDamage();
   powerOff(members, primary);
-  signal(replay, 'SIGCONT');
+  resumeReplay();
 
   await members.restart(other);
-  await expect.poll(async () => (await members.stateOf(id)).problem ?? '', SOON).toContain('cannot replay');
+  await untilProblem(id, 'cannot replay');
   expect(await members.primary()).toBeUndefined();
+
+  // A restarted server takes the damaged record for the end of its WAL.
+  powerOff(members, id);
+  await members.restart(id);
+  await untilProblem(id, 'does not count in the election');
+  expect(await members.primary()).toBeUndefined();
+
+  await members.restart(primary);
+  for (const one of members.ids) await untilPaid(one);
+});
+
+test('a standby that meets a damaged record before the election remembers it after a restart', async () => {
+  const [id, other] = standbys;
+  const resumeReplay = await commitBeyondDamage();
+  // Without a quorum there is no election, so the standby still follows this primary.
+  powerOff(members, primary);
+  resumeReplay();
+  await untilProblem(id, 'cannot replay');
+
+  powerOff(members, id);
+  await Promise.all([members.restart(id), members.restart(other)]);
+  await untilProblem(id, 'does not count in the election');
   await members.restart(primary);
   for (const one of members.ids) await untilPaid(one);
 });

@@ -59,6 +59,12 @@ test.for([
   expect(files.isTornAt(position)).toBe(isTorn);
   const received = [0, length - 1, length + 1_000];
   expect(received.map((more) => files.hasGapAt(position, position.lsn + more))).toEqual([false, false, true]);
+
+  const hasGapWithForkAt = (lsn) => {
+    writeFileSync(join(data, 'pg_wal', '00000009.history'), `4\t${formatLsn(lsn)}\tpromotion\n`);
+    return files.hasGapAt(position, position.lsn + length + 1_000);
+  };
+  expect([position.lsn, position.lsn + length + 500].map(hasGapWithForkAt)).toEqual([false, true]);
 });
 
 test.for([

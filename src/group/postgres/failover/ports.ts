@@ -182,6 +182,8 @@ export interface Server {
   readonly fault: ServerFault | null;
   /** True if the standby has failed again and again to replay the WAL that it has received. */
   readonly isStranded: boolean;
+  /** Where the replay has failed to read a whole record that the standby had received; null if it has not. */
+  readonly gap: Position | null;
   save(dataStatus: DataStatus): void;
   /** Copies the settings of the primary. */
   takeSettings(settings: string): void;

@@ -130,6 +130,8 @@ export class Standby {
   /** Takes one step towards following the primary of the record, or towards a position if there is no primary. */
   *step(record: PrimaryRecord, view: GroupView): Task<void> {
     const { server, clock } = this.#parts;
+    if (server.gap !== null) this.#recordGap(server.gap);
+
     const upstream = upstreamOf(record);
     const dataStatus = this.dataStatusIn(record, view);
     this.isRebuildDue = false;
@@ -200,8 +202,7 @@ export class Standby {
     this.hasLostWal = counts && position !== null && floor !== undefined && isBehind(position, floor);
     if (position === null || (floor !== undefined && isBehind(position, floor))) return replayed;
     if (replayed.hasGap && counts && floor?.timeline === target) {
-      // The member may have acknowledged commits beyond the gap, so it must not report less, even after a restart.
-      server.save({ ...dataStatus, floor: { timeline: target, lsn: position.lsn + 1 } });
+      this.#recordGap({ timeline: target, lsn: position.lsn });
       this.position = null;
       return null;
     }
@@ -209,6 +210,17 @@ export class Standby {
     else if (dataStatus.role !== 'standby') server.save({ ...dataStatus, role: 'standby' });
     this.position = position;
     return replayed;
+  }
+
+  /**
+   * The member may have acknowledged commits beyond a record that it cannot read. A restarted server takes that record for
+   * the end of the WAL, and would report a position without those commits. So the floor is raised beyond the gap.
+   */
+  #recordGap({ timeline, lsn }: Position): void {
+    const { server } = this.#parts;
+    const { dataStatus } = server;
+    if (dataStatus?.counts === true && dataStatus.floor?.timeline === timeline && dataStatus.floor.lsn <= lsn)
+      server.save({ ...dataStatus, floor: { timeline, lsn: lsn + 1 } });
   }
 
   *#start(dataStatus: DataStatus): Task<void> {

@@ -60,9 +60,9 @@ const XIDS_PER_QUERY = 1_000;
 const IS_STREAMING = `status = 'streaming' and (written_lsn > receive_start_lsn or
   pid in (select pid from ${ACTIVITY} where backend_start < clock_timestamp() - interval '250 ms'))`;
 
-/** True if the replay pauses between two attempts, although more WAL has arrived. */
-const IS_RETRYING = `pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn() and
-  exists (select from ${ACTIVITY} where wait_event = 'RecoveryRetrieveRetryInterval')`;
+/** The end of the received WAL, if the replay pauses between two attempts without having reached it; null otherwise. */
+const UNREPLAYED_END = `(select pg_last_wal_receive_lsn()::text where pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn() and
+  exists (select from ${ACTIVITY} where wait_event = 'RecoveryRetrieveRetryInterval'))`;
 
 /** The settings that the guarantees need, and that never change. The command line overrides every file. */
 const FIXED_SETTINGS = {
@@ -197,6 +197,10 @@ export class LocalServer implements Server {
 
   get isStranded(): boolean {
     return this.#replay.isStranded;
+  }
+
+  get gap(): Position | null {
+    return this.#replay.gap;
   }
 
   /** The Unix socket of the server. */
@@ -512,13 +516,13 @@ export class LocalServer implements Server {
     this.#replayingSince ??= performance.now();
     if (performance.now() <= this.#replayingSince + REPLAY_GRACE_MS) return;
     this.#replayingSince = performance.now();
-    const [type, event, lsn = '0/0', isRetrying] =
+    const [type, event, lsn = '0/0', unreplayedEnd = null] =
       (await instance.rowIfOpen(
-        `select wait_event_type, wait_event, pg_last_wal_replay_lsn()::text, ${IS_RETRYING}
+        `select wait_event_type, wait_event, pg_last_wal_replay_lsn()::text, ${UNREPLAYED_END}
           from ${ACTIVITY} where backend_type = 'startup'`,
       )) ?? [];
     // At an invalid record, the server may never ask the relay for more.
-    this.#watchReplay(parseLsn(`${lsn}`), isRetrying === true, false);
+    this.#watchReplay(parseLsn(`${lsn}`), unreplayedEnd, false);
     if (event === 'RecoveryPause' || event === 'RecoveryApplyDelay') {
       [this.#areLimitsDue, this.#ignoresApplyDelay] = [true, true];
       await this.#stop('immediate');
@@ -556,10 +560,10 @@ export class LocalServer implements Server {
       const row =
         await instance?.rowIfOpen(`select pg_last_wal_replay_lsn()::text, pg_get_wal_replay_pause_state() = 'paused',
           (select greatest(coalesce(${end} - pg_last_wal_replay_lsn(), 0), 0)::float8 from pg_stat_wal_receiver where ${IS_STREAMING}),
-          coalesce(extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000, 0)::float8, ${IS_RETRYING}`);
-      const [lsn = '0/0', isPaused, bytes = null, ms, isRetrying] = row ?? [];
+          coalesce(extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000, 0)::float8, ${UNREPLAYED_END}`);
+      const [lsn = '0/0', isPaused, bytes = null, ms, unreplayedEnd = null] = row ?? [];
       const replayed = parseLsn(`${lsn}`);
-      this.#watchReplay(replayed, isRetrying === true, bytes !== null);
+      this.#watchReplay(replayed, unreplayedEnd, bytes !== null);
       if (instance !== null) {
         this.#source.observe(instance, bytes !== null);
         if (bytes === null) instance.postmaster.wake();
@@ -572,9 +576,14 @@ export class LocalServer implements Server {
     });
   }
 
-  #watchReplay(replayed: Lsn, isRetrying: boolean, isStreaming: boolean): void {
-    if (this.fault?.kind === 'space') this.#replay.reset();
-    else this.#replay.observe({ replayed, isRetrying, isStreaming, invalidReads: this.#serverLog.invalidReads });
+  #watchReplay(replayed: Lsn, unreplayedEnd: unknown, isStreaming: boolean): void {
+    if (this.fault?.kind === 'space') return this.#replay.reset();
+
+    const isRetrying = unreplayedEnd !== null;
+    const timeline = this.dataStatus?.floor?.timeline;
+    const position = isRetrying && timeline !== undefined ? { timeline, lsn: replayed } : null;
+    const gap = position !== null && this.#timelines.hasGapAt(position, parseLsn(`${unreplayedEnd}`)) ? position : null;
+    this.#replay.observe({ replayed, isRetrying, gap, isStreaming, invalidReads: this.#serverLog.invalidReads });
   }
 
   /** PostgreSQL pauses its replay when the primary raises a limit. Only a restart helps. */

@@ -1,4 +1,4 @@
-import type { Lsn } from '../failover/timeline.js';
+import type { Lsn, Position } from '../failover/timeline.js';
 
 /** A standby is stranded after its replay has crashed this often in a row, or has read the same invalid record this often. */
 const CRASHES_MAX = 3;
@@ -14,6 +14,8 @@ export interface ReplaySample {
   readonly replayed: Lsn;
   /** True if the standby has WAL beyond that, and yet waits to try again. */
   readonly isRetrying: boolean;
+  /** The position of the replay, if the record that it retries has arrived whole; null otherwise. */
+  readonly gap: Position | null;
   readonly isStreaming: boolean;
   /** How often the replay has met an invalid record. */
   readonly invalidReads: number;
@@ -24,6 +26,8 @@ export interface ReplaySample {
  * one again for ever. Clients can write to the log, so that counts only together with an exit or a stalled replay.
  */
 export class ReplayWatch {
+  /** The last gap that a sample has shown. It outlasts the server, which may exit before the gap is recorded. */
+  gap: Position | null = null;
   #crashes = 0;
   #isStuck = false;
   /** The first sample at the current position. */
@@ -39,6 +43,8 @@ export class ReplayWatch {
   }
 
   observe(sample: ReplaySample): void {
+    this.gap = sample.gap ?? this.gap;
+
     const first = this.#first;
     if (first === null || sample.replayed > first.replayed) {
       // Without a stream, the server may only be repeating the replay that has crashed.
@@ -55,6 +61,7 @@ export class ReplayWatch {
 
   /** Call it when the data was replaced, and while a full disk explains the failures. */
   reset(): void {
+    this.gap = null;
     this.#crashes = 0;
     this.#isStuck = false;
     this.#first = null;

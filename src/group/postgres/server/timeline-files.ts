@@ -93,6 +93,12 @@ export class TimelineFiles {
   /** True if the WAL up to `received` has more after the end of the replayed WAL than a part of one record. */
   hasGapAt(position: Position, received: Lsn): boolean {
     if (received <= position.lsn) return false;
+
+    // At a fork, the WAL that has arrived is that of the next timeline, and says nothing about a torn record on this one.
+    const { newest } = this;
+    const history = newest > position.timeline ? this.historyOf(newest) : [];
+    if (history.some(([ancestor, upTo]) => ancestor === position.timeline && upTo <= position.lsn)) return false;
+
     const segment = this.#segmentAt(position);
     return segment === null || endOfRecord(...segment, position.lsn) <= received;
   }

@@ -57,6 +57,7 @@ interface Running {
  */
 export class ModelServer implements Server {
   readonly settings = '';
+  readonly gap = null;
   isAdmitting = false;
   isStranded = false;
   readonly #world: Environment<ServerMachine>;

@@ -10,7 +10,7 @@ const RECORD = { epoch: 3, primary: 1, isReady: true, history: [[1, 100]] };
 function standbyWith(dataStatus, more = {}) {
   const [copies, time] = [[], { ms: 0 }];
   const server = {
-    ...{ role: 'standby', hasData: true, fault: null, dataStatus, ...more },
+    ...{ role: 'standby', hasData: true, fault: null, gap: null, dataStatus, ...more },
     fence: () => undefined,
     save: (next) => Object.assign(server, { dataStatus: next }),
     stop: (_, done) => done(succeed()),
@@ -46,4 +46,18 @@ test('a standby reports no position until it has replayed beyond a gap', () => {
     return standby.position?.lsn;
   };
   expect([reported(50, true), reported(50, false), reported(90, false)]).toEqual([undefined, undefined, 90]);
+});
+
+test.for([
+  ['in an election', { ...RECORD, primary: null }],
+  ['under a new primary', RECORD],
+])('a gap that shows %s is remembered after a restart', ([, record]) => {
+  const dataStatus = { followed: 1, counts: true, floor: { timeline: 1, lsn: 0 } };
+  const before = standbyWith(dataStatus, { gap: { timeline: 1, lsn: 50 } });
+  before.step(record);
+
+  const { step, standby, server } = standbyWith(before.server.dataStatus);
+  server.found = { position: { timeline: 1, lsn: 50 }, system: null, target: 1, hasGap: false };
+  step({ ...RECORD, primary: null });
+  expect([standby.position, standby.hasLostWal]).toEqual([null, true]);
 });

@@ -20,6 +20,7 @@ import { invitedShop } from '../server/access/invited.js';
 import { pageOf } from '../support/as-printed.js';
 import { CLI } from '../support/barista.js';
 import { onlyLong } from '../support/length.js';
+import { npmEnvironment } from '../support/npm-environment.js';
 import { freePort } from '../support/ports.js';
 import { hasTool } from '../support/tools.js';
 
@@ -119,11 +120,11 @@ test('the guide for operators says what to do on each alert', () => {
 onlyLong('the commands of the Dockerfile install and run a replica', { timeout: 600_000 }, async () => {
   const file = readFileSync(join(ROOT, 'deploy/container/Dockerfile'), 'utf8').replaceAll('\\\n', '');
   const [build, install] = [...file.matchAll(/^RUN (.*)$/gm)].map(([, line]) => line);
-  const shell = (line, cwd) => execFileSync('bash', ['-euc', line], { cwd, stdio: 'pipe' });
+  const shell = (line, cwd) => execa('bash', ['-euc', line], { cwd, env: npmEnvironment, timeout: 280_000 });
   // The dependencies are installed here, and the user of the image has no part in this.
-  shell(build.replace(/^npm ci .*? && /, '').replaceAll('/tmp', folder), ROOT);
+  await shell(build.replace(/^npm ci .*? && /, '').replaceAll('/tmp', folder), ROOT);
   const words = install.replaceAll('/tmp/', `${folder}/`).replaceAll('/data', `${folder}/data`);
-  shell(words.replace('--global', `--global --prefix ${folder}`).replace(/ && chown .*/, ''), folder);
+  await shell(words.replace('--global', `--global --prefix ${folder}`).replace(/ && chown .*/, ''), folder);
   const [, settings] = /^ENV (.*)$/m.exec(file);
   const env = Object.fromEntries(settings.split(' ').map((setting) => setting.split('=')));
   const own = { ...env, BARISTA_HOST: '127.0.0.1', BARISTA_PORT: '0', BARISTA_DATA_DIR: join(folder, 'data') };

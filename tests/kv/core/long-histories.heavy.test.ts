@@ -121,7 +121,7 @@ test.each([2, 5, 60])('overwritten documents lose their values if %i sessions wr
   }
 });
 
-test('replicas with indexes and pages show the same as replicas that scan whole histories', () => {
+describe('replicas with indexes and pages show the same as replicas that scan whole histories', () => {
   const LOADS = [
     [put('x'), put('large'), put('larger'), DELETE],
     [increment(1), increment(2), increment(3), increment(4), put('100')],
@@ -177,8 +177,8 @@ test('replicas with indexes and pages show the same as replicas that scan whole 
   };
   // In these two, a put replaces a due write from beyond the next write of its client.
   const seeds = new Set([56, 96, ...Array(searchLength('SEEDS', 12, 400)).keys()]);
-  for (const seed of seeds) {
+  test.each([...seeds])('seed %i', (seed) => {
     const plain = play(seed, Number.POSITIVE_INFINITY);
-    for (const [step, shown] of play(seed, 2).entries()) expect(shown, `seed ${seed}, step ${step}`).toBe(plain[step]);
-  }
-}, 600_000);
+    for (const [step, shown] of play(seed, 2).entries()) expect(shown, `step ${step}`).toBe(plain[step]);
+  });
+});

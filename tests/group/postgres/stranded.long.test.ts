@@ -1,4 +1,14 @@
-import { closeSync, existsSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from 'vitest';
 import { MISSING } from './installed.js';
@@ -71,6 +81,28 @@ test('a standby that crashes at a record sets its data aside, and copies the dat
   await untilPaid(id);
   expect(setAside(id)).toHaveLength(1);
   expect(existsSync(join(folder, 'PG_VERSION'))).toBe(true);
+});
+
+test.for([
+  ['its last WAL file', true],
+  ['all its WAL files', false],
+])('a standby serves again after a power cut has emptied %s', async ([, isOnlyLast]) => {
+  const [id] = standbys;
+  await members.query(primary, "insert into orders values ('paid')");
+  const [[last]] = await members.query(primary, "select pg_walfile_name(pg_logical_emit_message(true, 'import', ''))");
+  await members.query(primary, "create table later as select repeat('tea ', 100) from generate_series(1, 99)");
+  const untilLater = () =>
+    expect.poll(() => members.query(id, 'select count(*)::int from later', HERE), SOON).toEqual([[99]]);
+  await untilLater();
+  powerOff(members, id);
+  const wal = join(members.dataOf(id), 'pg_wal');
+  const segments = readdirSync(wal).filter((name) => /^[0-9A-F]{24}$/.test(name));
+  for (const name of isOnlyLast ? [last] : segments) truncateSync(join(wal, name));
+
+  await members.restart(id);
+  await expect.poll(async () => (await members.stateOf(id)).role, SOON).toBe('follows');
+  await untilLater();
+  await untilPaid(id);
 });
 
 test('a standby that is sent an invalid record stops counting, and copies the database after a pause', async () => {

@@ -564,6 +564,10 @@ export class LocalServer implements Server {
       const [lsn = '0/0', isPaused, bytes = null, ms, unreplayedEnd = null] = row ?? [];
       const replayed = parseLsn(`${lsn}`);
       this.#watchReplay(replayed, unreplayedEnd, bytes !== null);
+      // A server that has not opened answers no query about its replay. It has no clients either, so its log is true.
+      if (instance?.hasOpened === false && this.fault === null && this.#serverLog.hasUnreadableSegment)
+        this.#replay.strand();
+
       if (instance !== null) {
         this.#source.observe(instance, bytes !== null);
         if (bytes === null) instance.postmaster.wake();

@@ -18,6 +18,10 @@ const RELOAD = 'received SIGHUP, reloading';
 /** PostgreSQL logs this once at the end of its WAL, but at each attempt to read a damaged record that it has streamed. */
 const INVALID_RECORD =
   /LOG: .*(?:incorrect (?:resource manager|prev-link)|invalid (?:magic|record|resource|info bits)|contrecord|unexpected pageaddr)/;
+/** PostgreSQL logs this at each attempt to read a truncated segment file, even after it has streamed into that file. */
+const UNREADABLE_SEGMENT = /LOG: .*could not read from (?:log|WAL) segment/;
+/** This many such lines at the end of the log show that the replay keeps failing. */
+const UNREADABLE_LINES_MIN = 5;
 
 export interface LogEvents {
   readonly onCancelledWait: () => void;
@@ -49,7 +53,7 @@ export class ServerLog {
       const text = chunk.toString();
       const has = (phrase: string): boolean => (this.tail.slice(1 - phrase.length) + text).includes(phrase);
       if (has(CANCELLED_WAIT)) this.#events.onCancelledWait();
-      if (INVALID_RECORD.test(text)) this.invalidReads += 1;
+      if (INVALID_RECORD.test(text) || UNREADABLE_SEGMENT.test(text)) this.invalidReads += 1;
       if (has(RELOAD)) this.#events.onReload();
       this.tail = (this.tail + text).slice(-TAIL_MAX);
       if (this.#log.debug !== undefined)
@@ -62,6 +66,11 @@ export class ServerLog {
   get refusedSegment(): string | null {
     const refusals = [...this.tail.matchAll(/requested WAL segment \w{8}(\w{16}) has already been removed/g)];
     return refusals.at(-1)?.[1] ?? null;
+  }
+
+  /** True if the replay has failed again and again to read a WAL segment. */
+  get hasUnreadableSegment(): boolean {
+    return this.tail.split('\n').filter((line) => UNREADABLE_SEGMENT.test(line)).length >= UNREADABLE_LINES_MIN;
   }
 
   /** The messages that most likely explain why the server exited. */

@@ -94,7 +94,7 @@ export class TimelineFiles {
   hasGapAt(position: Position, received: Lsn): boolean {
     if (received <= position.lsn) return false;
 
-    // At a fork, the WAL that has arrived is that of the next timeline, and says nothing about a torn record on this one.
+    // At a fork, the received WAL belongs to the next timeline, so it cannot complete a torn record of the parent.
     const { newest } = this;
     const history = newest > position.timeline ? this.historyOf(newest) : [];
     if (history.some(([ancestor, upTo]) => ancestor === position.timeline && upTo <= position.lsn)) return false;

@@ -10,7 +10,7 @@ const YEAR_MS = 365 * 24 * HOUR_MS;
  * is the total CPU time; null if unknown.
  */
 export function formatSummary(
-  { virtualMs, operations, faults, checked, excused, excuses }: Totals,
+  { virtualMs, operations, faults, checked, excused, excuses, reached }: Totals,
   realMs: number,
   checkMs: number,
   processorMs: number | null,
@@ -23,10 +23,14 @@ export function formatSummary(
     `faults ${formatCount(sum(faults))}: ${formatCounts(mostFirst(faults))}`,
     `checked ${formatCounts(checked, excused)}`,
     ...(sum(excuses) === 0 ? [] : [`excused ${formatCount(sum(excuses))}: ${formatCounts(mostFirst(excuses))}`]),
+    ...(reached === undefined ? [] : [`reached ${formatCounts(mostFirst(reached))}`]),
   ];
 }
 
-export type Totals = Pick<Verdict, 'virtualMs' | 'operations' | 'faults' | 'checked' | 'excused' | 'excuses'>;
+export type Totals = Pick<
+  Verdict,
+  'virtualMs' | 'operations' | 'faults' | 'checked' | 'excused' | 'excuses' | 'reached'
+>;
 
 export function addTotals(a: Totals, b: Totals): Totals {
   return {
@@ -36,6 +40,7 @@ export function addTotals(a: Totals, b: Totals): Totals {
     checked: addCounts(a.checked, b.checked),
     excused: addCounts(a.excused, b.excused),
     excuses: addCounts(a.excuses, b.excuses),
+    ...((a.reached ?? b.reached) && { reached: addCounts(a.reached ?? {}, b.reached ?? {}) }),
   };
 }
 

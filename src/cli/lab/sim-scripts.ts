@@ -63,8 +63,9 @@ function shortened(comment: string): string {
 /** Returns the command line that runs this seed. */
 function commandLine(
   seed: number,
-  { replicas, clients, devices = 0, hours, thinkMs, reads, faults, limits, procedureFiles }: SimWorld,
+  { replicas, clients, devices = 0, hours, thinkMs, reads, faults, limits, procedureFiles, progress }: SimWorld,
 ): string {
+  if (progress === true) return `barista sim --seed ${seed} --progress`;
   const named = typeof faults === 'string' ? faults : faults.join(',');
   const merging = procedureFiles.map((path) => ` --procedures ${path}`).join('');
   const thinking = thinkMs === undefined || thinkMs === THINK_MS ? '' : ` --think ${thinkMs}`;

@@ -14,7 +14,7 @@ export async function runSeed(request: SimRunRequest, runner: SimRunner, screen:
   const { seed, world, historyFile, onFailure } = request;
   let last = '';
   const onNote = (note: SimNote): void => {
-    last = describeNote(note, world.hours * HOUR_MS);
+    last = describeNote(note, world.progress ? null : world.hours * HOUR_MS);
     screen.progress(() => `seed ${seed}: ${last}`);
   };
   const result = await runner.run({ seed, world, historyFile, shrinking: onFailure.shrinking }, onNote);
@@ -22,10 +22,10 @@ export async function runSeed(request: SimRunRequest, runner: SimRunner, screen:
     screen.print(`seed ${seed} stopped${last === '' ? '' : ` at ${last}`}`);
     return INTERRUPTED_STATUS;
   }
-  const { settings, verdict, realMs, checkMs, failure } = result;
+  const { replicas, clients, settings, verdict, realMs, checkMs, failure } = result;
   screen.print(`seed ${seed} ${failure === null ? 'ok' : 'failed'}`);
   screen.print(`hash ${verdict.hash}`);
-  screen.print(`world ${world.replicas} replicas, ${world.clients} clients; ${settings}`);
+  screen.print(`world ${replicas} replicas, ${clients} clients; ${settings}`);
   for (const line of formatSummary(verdict, realMs, checkMs, null)) screen.print(line);
   screen.print(`agreement ${verdict.rounds === null ? 'none' : `after ${verdict.rounds} rounds`}`);
   for (const violation of verdict.violations) screen.print(printable(describeViolation(violation)));
@@ -34,9 +34,9 @@ export async function runSeed(request: SimRunRequest, runner: SimRunner, screen:
   return 1;
 }
 
-function describeNote(note: SimNote, durationMs: number): string {
+function describeNote(note: SimNote, durationMs: number | null): string {
   if (note.kind === 'shrinking') return `failed; ${formatCount(note.actions)} actions after ${note.runs} runs`;
-  return `${formatDuration(note.virtualMs)} of ${formatDuration(durationMs)}`;
+  return `${formatDuration(note.virtualMs)}${durationMs === null ? '' : ` of ${formatDuration(durationMs)}`}`;
 }
 
 export function describeScript(path: string, actions: number): string {

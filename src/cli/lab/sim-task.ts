@@ -3,6 +3,7 @@ import type { ErrorCode } from '../../base/errors.js';
 import type { GenerateOptions } from '../../lab/sim/generate.js';
 import type { MergeSamples } from '../../lab/sim/merging.js';
 import type { Plan } from '../../lab/sim/plan.js';
+import { replicasOf } from '../../lab/sim/plan-names.js';
 import { writeSettings } from '../../lab/sim/script.js';
 import { shrink } from '../../lab/sim/shrink.js';
 import type { PlanChecker, Verdict, Violation } from '../../lab/sim/verdict.js';
@@ -26,6 +27,8 @@ export type SimNote =
 
 export interface SimResult {
   readonly seed: number;
+  readonly replicas: number;
+  readonly clients: number;
   /** The settings drawn from the seed, in script syntax. */
   readonly settings: string;
   readonly verdict: Verdict;
@@ -82,7 +85,9 @@ export function runTask(task: SimTask, tools: SimTools): SimResult {
   const [violation] = verdict.violations;
   const failure = violation === undefined ? null : shrinkFailure(plan, violation, shrinking, tools);
   const settings = writeSettings(plan).join(' ');
-  return { seed, settings, verdict, realMs: ended - began, checkMs: ended - ran, failure };
+  const sizes = world.progress ? { replicas: replicasOf(plan).length, clients: plan.clients.length } : world;
+  const { replicas, clients } = sizes;
+  return { seed, replicas, clients, settings, verdict, realMs: ended - began, checkMs: ended - ran, failure };
 }
 
 /** Shrinks a plan as long as the same check fails. */

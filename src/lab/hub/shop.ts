@@ -83,7 +83,7 @@ export class Shop {
             onDeath: () => undefined,
             onNoticed: () => undefined,
             holdsAll: false,
-            onUnfinished: () => undefined,
+            onBatch: () => undefined,
             onIncarnation: () => undefined,
           },
         },

@@ -42,6 +42,10 @@ const TTL = whole('TTL_MS', 1, TTL_MS_MAX);
 const NTH = whole('NTH', 1);
 
 const ONE_WAY = { from: text('FROM', checkId), to: text('TO', checkId) };
+const SPELLS = { upMs: whole('UP_MS', 1), downMs: whole('DOWN_MS', 0) };
+
+/** The largest value of a stream. */
+const STREAM_BYTES_MAX = 1024 * 1024;
 
 export const DISK_FAULT = union('FAULT', {
   fail: {
@@ -119,6 +123,14 @@ const ACTIONS = {
   mergeReading: { client: CLIENT, key: KEY, others: KEYS, procedure: PROCEDURE, value: VALUE },
   batch: { client: CLIENT, keys: KEYS, value: VALUE },
   batchFor: { client: CLIENT, keys: KEYS, ttlMs: TTL, value: VALUE },
+  stream: {
+    client: CLIENT,
+    prefix: text('PREFIX', checkKey),
+    keys: whole('KEY_COUNT', 1),
+    count: whole('COUNT', 1),
+    bytes: whole('BYTES', 0, STREAM_BYTES_MAX),
+    everyMs: whole('EVERY_MS', 1),
+  },
   get: { client: CLIENT, key: KEY },
   getMany: { client: CLIENT, keys: KEYS },
   roam: { client: CLIENT, replica: REPLICA },
@@ -131,11 +143,13 @@ const ACTIONS = {
   mend: ONE_WAY,
   silence: ONE_WAY,
   pace: { ...ONE_WAY, bytesPerSecond: whole('BYTES_PER_SECOND', 0), delayMs: whole('DELAY_MS', 0) },
+  spells: { ...ONE_WAY, ...SPELLS },
   clog: { ...ONE_WAY, forMs: MS },
   mute: { replica: REPLICA, forMs: MS },
   strand: { replica: REPLICA, nth: NTH, forMs: MS },
   weather: { weather: CONDITIONS },
   crash: { replica: REPLICA, how: choice('kill', 'power') },
+  nightly: { replica: REPLICA, ...SPELLS, how: choice('kill', 'power') },
   start: { replica: REPLICA },
   pause: { replica: REPLICA },
   resume: { replica: REPLICA },

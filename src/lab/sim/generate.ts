@@ -16,6 +16,7 @@ import { withLulls } from './group/lulls.js';
 import { drawGroupWorkload } from './group/workload.js';
 import type { MergeSamples } from './merging.js';
 import type { Plan, PlannedAction, PlannedClient } from './plan.js';
+import { drawStory } from './progress/draw-story.js';
 import { drawSqlWorkload } from './sqlite/sql-workload.js';
 import { drawWorkload } from './workload.js';
 
@@ -38,6 +39,8 @@ export interface GenerateOptions {
   readonly group?: Plan['group'];
   /** As in `Plan`. Default: `off`. */
   readonly sql?: Plan['sql'];
+  /** True to draw a story for the progress check. The seed then chooses the whole world, and no other option counts. */
+  readonly progress?: boolean;
 }
 
 const HOUR_MS = 3_600_000;
@@ -87,6 +90,7 @@ const GUARANTEE_SETS: readonly (readonly Guarantee[])[] = [
  * which all clients write. Without any, some runs use the built-in ones.
  */
 export function generatePlan(seed: number, options: GenerateOptions, samples: readonly MergeSamples[] = []): Plan {
+  if (options.progress === true) return drawStory(seed);
   const { thinkMs = THINK_MS } = options;
   const isReading = samples.some(({ reads = 0 }) => reads > 0);
   const random = seededRandom(seed);

@@ -74,11 +74,20 @@ export function converge(world: World, plan: Plan): number | null {
 }
 
 /** Makes all writes old enough to be compacted, and runs until they are. */
-function ageWrites({ scheduler }: World, { retryWindowMs, antiEntropyMs, compactMs }: Plan): void {
+function ageWrites({ scheduler, machines, progress }: World, { retryWindowMs, antiEntropyMs, compactMs }: Plan): void {
   // Arrivals are recorded in intervals of the retention, and count from the end of their interval.
   const ms = Math.ceil(2 * retryWindowMs * (1 + 1 / INTERVALS));
   scheduler.skipped.wallMs += ms;
   scheduler.skipped.uptimeMs += ms;
+  if (progress !== null) {
+    // These runs have long periods, and idle links with heartbeats rarely exchange reports. So an operator asks.
+    for (let left = 2 * machines.size; left > 0; left--) {
+      const request = { peers: null, budgetMs: ANSWER_MS_MAX / 2, compact: true };
+      for (const machine of machines.values()) machine.ask((driver) => driver.stabilize(request, () => undefined));
+      scheduler.runUntil(scheduler.now + ANSWER_MS_MAX, 3_000_000);
+    }
+    return;
+  }
   const compactionMs = COMPACTION_ROUNDS * Math.max(antiEntropyMs, compactMs);
   scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, compactionMs), 3_000_000);
 }
@@ -206,10 +215,12 @@ function valuesOf({ replica, wallMs }: SimMachine, asOf: number): ReadonlyMap<st
 }
 
 /** Checks, after convergence, that every call has completed, every session is served, and no lost write is stable. */
-function checkServed({ machines, clients, scheduler, recorder }: World): void {
+function checkServed({ machines, clients, scheduler, recorder, settings }: World): void {
   for (const { id, host } of machines.values()) {
     for (const { name, since } of host.endpoint?.calls ?? []) {
-      if (since < scheduler.now - ANSWER_MS_MAX) recorder.failed(`${id} never answered a ${name} of ${since} ms`);
+      // A heartbeat is a notice whose answer is held back.
+      const answerMs = ANSWER_MS_MAX + (name === 'news' ? (settings.heartbeatMs ?? 0) : 0);
+      if (since < scheduler.now - answerMs) recorder.failed(`${id} never answered a ${name} of ${since} ms`);
     }
   }
   const isAnyHidden = [...machines.values()].some((machine) => machine.host.isHidden);

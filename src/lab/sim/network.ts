@@ -136,6 +136,7 @@ export class Network<Service, Connection> {
     const wire = this.wire(from, to);
     if (wire.isCut) return;
     wire.isCut = true;
+    wire.cuts += 1;
     wire.drop(null);
     if (this.#random.below(2) === 0) return;
     for (const channel of this.#channels) {

@@ -51,6 +51,8 @@ export interface Plan {
   readonly group: 'none' | GroupOrder;
   /** `on`: the group keeps an SQL database, which clients use. */
   readonly sql: 'off' | 'on';
+  /** The time from which the replicas must make progress despite the faults (progress/check.ts); absent: they need not. */
+  readonly progressFromMs?: number;
   /**
    * Virtual milliseconds during which clients act and faults occur. Then all faults end, and the replicas must
    * converge.

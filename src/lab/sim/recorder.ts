@@ -36,6 +36,8 @@ export class Recorder {
   readonly codes = new Map<string, number>();
   /** Counts what the checks of the run itself have examined, by kind. */
   readonly checked = new Map<string, number>();
+  /** Counts the situations that the progress check has met, by kind. */
+  readonly reached = new Map<string, number>();
   readonly failures: string[] = [];
   readonly lostWrites = new LostWrites();
   messages = 0;
@@ -72,6 +74,10 @@ export class Recorder {
 
   looked(kind: string): void {
     this.checked.set(kind, (this.checked.get(kind) ?? 0) + 1);
+  }
+
+  reach(kind: string): void {
+    this.reached.set(kind, (this.reached.get(kind) ?? 0) + 1);
   }
 
   code(code: string): void {

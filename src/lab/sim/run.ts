@@ -43,6 +43,7 @@ export interface RunResult {
   readonly codes: ReadonlyMap<string, number>;
   /** As in `Recorder`. */
   readonly checked: ReadonlyMap<string, number>;
+  readonly reached: ReadonlyMap<string, number>;
   readonly messages: number;
   readonly virtualMs: number;
   /**
@@ -73,7 +74,9 @@ export function runPlan(plan: Plan, ports: RunPorts): RunResult {
     world.do(action);
   }
   advance(plan.durationMs);
+  world.routines.endAll();
   const rounds = converge(world, plan);
+  if (rounds !== null) world.progress?.end();
   settleGroup(world);
   if (plan.sql === 'on') settleDatabases(world);
   world.observeEnd();
@@ -83,6 +86,7 @@ export function runPlan(plan: Plan, ports: RunPorts): RunResult {
     faults: recorder.faults,
     codes: recorder.codes,
     checked: recorder.checked,
+    reached: recorder.reached,
     messages: recorder.messages,
     virtualMs: scheduler.now,
     rounds,

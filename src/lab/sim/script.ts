@@ -46,6 +46,7 @@ const SETTINGS: { readonly [S in keyof Settings]-?: Form<Required<Settings>[S]> 
   transferBytes: whole('BYTES', 0),
   group: choice('none', ...GROUP_ORDERS),
   sql: choice('off', 'on'),
+  progressFromMs: MS,
   durationMs: MS,
 };
 

@@ -7,6 +7,7 @@ import { Client } from '../../client/client.js';
 import type { Submission } from '../../kv/core/messages/calls.js';
 import type { ReadReply, ReadRequest, WriteReply } from '../../kv/core/messages/messages.js';
 import type { FoundValue, ReadManyReply, ReadManyRequest } from '../../kv/core/messages/read.js';
+import type { AcceptStamp } from '../../kv/core/model/write.js';
 import type { ClientConnection } from '../../kv/core/ports/connections.js';
 import { Session } from '../../kv/core/sessions/session.js';
 import type { ClockKind } from '../../kv/core/time/clock.js';
@@ -18,6 +19,7 @@ import { MemberCalls } from './group/member-calls.js';
 import { carriedBy, shownOf, stampOf } from './observe.js';
 import type { PlannedClient } from './plan.js';
 import type { ReplicaHost, ReplicaNetwork } from './replica-calls.js';
+import type { Routine } from './routines.js';
 import type { Claims, SimMachine } from './sim-machine.js';
 import { SqlClient } from './sqlite/sql-client.js';
 
@@ -29,7 +31,7 @@ const WAITING_MAX = 8;
 /** Error codes that a client may get, whatever the faults, besides those that leave a write in doubt. */
 const EXPECTED: ReadonlySet<string> = new Set(['ERR_OVERLOADED', 'ERR_CLOCK_DRIFT', 'ERR_BEHIND', 'ERR_COPIED']);
 
-type ClientAction = Exclude<Extract<Action, { readonly client: string }>, GroupAction | SqlAction>;
+type ClientAction = Exclude<Extract<Action, { readonly client: string }>, GroupAction | SqlAction | Routine>;
 type BatchAction = Extract<ClientAction, { readonly kind: 'batch' | 'batchFor' }>;
 type WriteAction = Exclude<ClientAction, { readonly kind: 'get' | 'getMany' | 'batch' | 'batchFor' | 'roam' }>;
 
@@ -40,6 +42,8 @@ export interface SimClientParts {
   readonly retryWindowMs: number;
   readonly network: ReplicaNetwork;
   readonly machines: () => readonly SimMachine[];
+  /** Called when a write, or a batch, is acknowledged. */
+  readonly onAccepted?: (stamp: AcceptStamp, keys: readonly string[], operation: KvOperation) => void;
   /** The dependencies of the group client; null if the run has no group. */
   readonly group: Pick<GroupClientParts, 'observer' | 'random'> | null;
 }
@@ -188,6 +192,8 @@ export class SimClient {
         : [this.#writeEvent(action.key, operation, begin, outcome)];
     const [first] = events as [WriteEvent];
     recorder.operations[first.outcome] += 1;
+    if (outcome.ok && outcome.value.kind === 'accepted')
+      this.#parts.onAccepted?.(outcome.value.stamp, 'keys' in action ? action.keys : [action.key], operation);
     for (const event of events) recorder.history(event);
     this.#end();
   }

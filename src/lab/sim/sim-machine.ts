@@ -61,8 +61,8 @@ export interface SimMachineParts {
   readonly limits: SimLimits;
   /** As in `AvailabilityCheck`. */
   readonly holdsAll: boolean;
-  /** Called when the replica has taken a batch of `sender` that is not the last of its transfer. */
-  readonly onUnfinished: (sender: ReplicaId) => void;
+  /** Called when the replica has taken a batch of `sender`. With `more`, its pull continues. */
+  readonly onBatch: (machine: SimMachine, sender: ReplicaId, batch: PullBatch<KvOperation>, more: boolean) => void;
   readonly checksum: (bytes: Uint8Array) => number;
   readonly witness: WitnessParts;
   /** The falsified batches, each with a description. */
@@ -734,9 +734,9 @@ export class SimMachine {
     const { integrate } = replica;
     replica.integrate = (peer, request, batch, ...times) => {
       const outcome = integrate.call(replica, peer, request, batch, ...times);
-      if (outcome.kind !== 'integrated' || !batch.more) return outcome;
-      this.#availabilityCheck.integrated(replica, batch, outcome.fresh);
-      this.#parts.onUnfinished(peer);
+      if (outcome.kind !== 'integrated') return outcome;
+      if (batch.more) this.#availabilityCheck.integrated(replica, batch, outcome.fresh);
+      this.#parts.onBatch(this, peer, batch, outcome.more);
       return outcome;
     };
   }

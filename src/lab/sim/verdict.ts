@@ -38,6 +38,8 @@ export interface Verdict {
   /** The number of these that a documented limit excused, by check and by cause. */
   readonly excused: Counts;
   readonly excuses: Counts;
+  /** The situations that the progress check has met, by kind; absent if the run has no such check. */
+  readonly reached?: Counts;
   /** One for each check that found any. */
   readonly violations: readonly Violation[];
 }
@@ -111,6 +113,7 @@ export const checkPlan: PlanChecker = (plan, ports) => {
     checked: Object.fromEntries([...report.checks.map(({ check, looked }) => [check, looked]), ...run.checked]),
     excused: Object.fromEntries(report.checks.map(({ check, excused }) => [check, excused])),
     excuses: report.excuses,
+    ...(plan.progressFromMs !== undefined && { reached: Object.fromEntries(run.reached) }),
     violations: violationsIn(run, report),
   };
 };

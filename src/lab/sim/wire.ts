@@ -29,6 +29,8 @@ interface Flow {
 /** The link from one host to another. */
 export class Wire {
   isCut = false;
+  /** How often it has been cut. */
+  cuts = 0;
   cloggedUntil = 0;
   /** The time of the last arrival. Messages that keep the order do not arrive earlier. */
   lastArrival = 0;

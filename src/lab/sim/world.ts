@@ -1,5 +1,6 @@
 import type { BaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
+import { HEARTBEAT_MS } from '../../base/limits.js';
 import { pickOf, type Random, seededRandom } from '../../base/random.js';
 import { type ClusterTerms, PROTOCOL_VERSION } from '../../kv/core/messages/messages.js';
 import { DEFAULT_SETTINGS, type DriverSettings } from '../../kv/driver/settings.js';
@@ -16,8 +17,10 @@ import { drawLimits, GroupOperator } from './group/operator.js';
 import { stateOf } from './machine-state.js';
 import { Network } from './network.js';
 import type { Plan } from './plan.js';
+import { ProgressCheck } from './progress/check.js';
 import { Recorder } from './recorder.js';
 import { REPLICA_CALLS, type ReplicaHost, type ReplicaNetwork } from './replica-calls.js';
+import { isRoutine, Routines } from './routines.js';
 import { Scheduler } from './scheduler.js';
 import { SimClient } from './sim-client.js';
 import { SimMachine, type SimMachineParts } from './sim-machine.js';
@@ -51,13 +54,16 @@ export class World {
   readonly network: ReplicaNetwork;
   readonly machines = new Map<string, SimMachine>();
   readonly clients = new Map<string, SimClient>();
+  readonly routines = new Routines(this.scheduler, (action) => this.do(action));
+  readonly settings: DriverSettings;
+  /** Null if the plan demands no progress. */
+  readonly progress: ProgressCheck | null;
   /** The time at which the operator last reacted to a problem. */
   operatorActedAt = 0;
   readonly #plan: Plan;
   readonly #ports: WorldPorts;
   readonly #random: Random;
   readonly #terms: ClusterTerms;
-  readonly #settings: DriverSettings;
   readonly #expected: ReadonlySet<string>;
   readonly #expiries: ExpiryCheck | null;
   /** True if replicas maintain their links themselves. They must if hosts move or are hidden. */
@@ -100,10 +106,17 @@ export class World {
     // Over a slow link small batches would consist mostly of vectors. There the link decides their size, as in
     // production.
     const isSlow = plan.actions.some(({ action }) => action.kind === 'pace');
-    this.#settings = { ...DEFAULT_SETTINGS, antiEntropyMs, compactMs, leavesCopies: true, ...(isSlow ? {} : small) };
+    const isLasting = plan.progressFromMs !== undefined;
+    // Progress is promised for the settings of a server.
+    const tuning = isLasting ? { heartbeatMs: HEARTBEAT_MS } : isSlow ? {} : small;
+    this.settings = { ...DEFAULT_SETTINGS, antiEntropyMs, compactMs, leavesCopies: true, ...tuning };
     const machines = (): readonly SimMachine[] => [...this.machines.values()];
     const { recorder, network, scheduler } = this;
-    this.#expiries = clock === 'hybrid' ? new ExpiryCheck(recorder, scheduler) : null;
+    // The stories of the progress check have no wrong clocks, and no values that expire.
+    this.#expiries = clock === 'hybrid' && !isLasting ? new ExpiryCheck(recorder, scheduler) : null;
+    const peersOf = (id: string): readonly SimMachine[] => this.peersOf(id);
+    this.progress = isLasting ? new ProgressCheck({ plan, network, machines: this.machines, peersOf }) : null;
+    const onAccepted: ProgressCheck['accepted'] = (...write) => this.progress?.accepted(...write);
     const grouping = seededRandom(plan.seed ^ GROUPING);
     this.#groupSpec = plan.group === 'none' ? null : { order: plan.group, limits: drawLimits(grouping) };
     for (const id of plan.replicas) this.#join(id);
@@ -112,7 +125,7 @@ export class World {
     this.#groupObserver = observer;
     for (const planned of plan.clients) {
       const group = plan.group === 'none' ? null : { observer, random: seededRandom(grouping.below(1_000_000_000)) };
-      const parts = { planned, clock, retryWindowMs, network, machines, group };
+      const parts = { planned, clock, retryWindowMs, network, machines, onAccepted, group };
       this.clients.set(planned.id, new SimClient(parts));
     }
     for (const client of this.clients.values()) client.relink();
@@ -121,6 +134,7 @@ export class World {
 
   /** Executes an action of the plan, or skips it if it is currently impossible. */
   do(action: Action): void {
+    if (isRoutine(action)) return this.routines.begin(action);
     if (isDeviceAction(action)) return this.fleet?.do(action);
     if ('client' in action) {
       this.clients.get(action.client)?.do(action);
@@ -273,12 +287,16 @@ export class World {
       network: this.network,
       random: seededRandom(this.#random.below(1_000_000_000)),
       terms: this.#terms,
-      settings: this.#settings,
+      settings: this.settings,
       maxDriftMs: this.#plan.maxDriftMs === 'default' ? undefined : this.#plan.maxDriftMs,
       expiries: this.#expiries,
       limits: limitsOf(this.#plan),
       holdsAll: this.#plan.transferBytes === undefined && this.#plan.limits === 'usual',
-      onUnfinished: (sender) => this.#onUnfinished(sender),
+      onBatch: (machine, sender, batch, more) => {
+        // A replica that ends a pull early has declined the batch.
+        if (more || !batch.more) this.progress?.took(machine, sender, batch);
+        if (batch.more) this.#onUnfinished(sender);
+      },
       checksum: this.#ports.checksum,
       stateMachine: kvMachineWith(this.#ports.procedures),
       witness: { recorder: this.recorder, nameOf: hasDevices ? (batch) => this.fleet?.nameOf(batch) : null },

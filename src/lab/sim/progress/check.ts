@@ -1,0 +1,335 @@
+import { type Origin, replicaIdOf } from '../../../base/ids.js';
+import { DEFAULT_HORIZON_MS } from '../../../base/limits.js';
+import type { Status } from '../../../kv/core/messages/admin.js';
+import type { PullBatch } from '../../../kv/core/messages/messages.js';
+import type { AcceptStamp } from '../../../kv/core/model/write.js';
+import type { KvOperation } from '../../../kv/machine/kv.js';
+import type { Plan } from '../plan.js';
+import type { ReplicaNetwork } from '../replica-calls.js';
+import type { SimMachine } from '../sim-machine.js';
+import { type Arrival, Arrivals } from './arrivals.js';
+import { ReferenceLink, type StorySizes } from './reference-link.js';
+import { Residents } from './residents.js';
+import { isReadable, Showing, type StoryWrite } from './showing.js';
+
+/** The interval at which the check reads from the replicas, in milliseconds. */
+const LOOK_MS = 5_000;
+/** The intervals between the requests of a replica's residents: while it shows or receives new data, and otherwise. */
+const ACTIVE_LOOK_MS = 10_000;
+const IDLE_LOOK_MS = 60_000;
+/** The approximate size of a write on the wire, without its key and value. */
+const WRITE_BYTES = 80;
+/** Data that is hidden needs a notice once nothing more has arrived for this long, in milliseconds. */
+const NOTICE_MS = 90_000;
+/** Writes that have arrived must be readable after this many horizons, and this many periods of compaction. */
+const HORIZONS = 1.25;
+const COMPACTIONS = 2;
+/** A replica receives one snapshot at a time. Its other links may wait for this long after a page, in milliseconds. */
+const OTHER_SNAPSHOT_MS = 60_000;
+
+interface ProgressParts {
+  readonly plan: Plan;
+  readonly network: ReplicaNetwork;
+  readonly machines: ReadonlyMap<string, SimMachine>;
+  readonly peersOf: (id: string) => readonly SimMachine[];
+}
+
+/** What the check knows of one data directory. */
+interface Site {
+  readonly machine: SimMachine;
+  readonly disk: object;
+  readonly showing: Showing;
+  readonly residents: Residents;
+  /** The writes that it must show to count as whole: those that its peers showed when it was created. */
+  awaited: StoryWrite[];
+  /** True once it has taken a batch with data. */
+  hasBegun: boolean;
+  /** The run of its process at the last look; null if it did not run. */
+  run: number | null;
+  servedAt: number;
+  /** The batches since the last look. A loss of power may still undo them. */
+  readonly taken: (Arrival & { readonly peer: string })[];
+  readonly from: Map<string, Inbound>;
+}
+
+/** One direction of a link. */
+interface Inbound {
+  readonly sender: Site;
+  readonly reference: ReferenceLink;
+  readonly arrivals: Arrivals;
+  /** The number of the sender's writes that the reference link was given. */
+  offered: number;
+  /** Names the runs of both ends and the cuts of the link at the last look; null if it was down. */
+  spell: string | null;
+  noticeCheckedAt: number;
+}
+
+/**
+ * Checks that work gets done while faults last. It takes its bounds from the story (`ReferenceLink`), and sees only
+ * what the replicas answer and which batches they take.
+ */
+export class ProgressCheck {
+  readonly #parts: ProgressParts;
+  readonly #story = new Map<Origin, StoryWrite[]>();
+  readonly #byStamp = new Map<string, StoryWrite>();
+  /** For each key, the size of its largest value that was overwritten; 0 if it was written once. */
+  readonly #overwritten = new Map<string, number>();
+  #overwrittenBytes = 0;
+  /** The keys that the plan changes other than by lasting puts. */
+  readonly #changedKeys = new Set<string>();
+  readonly #horizonMs: number;
+  readonly #sites = new Map<string, Site>();
+  /** The failures that were reported, by kind and place. Each would repeat at every look. */
+  readonly #reported = new Set<string>();
+
+  constructor(parts: ProgressParts) {
+    this.#parts = parts;
+    const actions = parts.plan.actions.map(({ action }) => action);
+    for (const action of actions) {
+      if (['put', 'batch', 'get', 'getMany'].includes(action.kind)) continue;
+      for (const key of 'keys' in action && Array.isArray(action.keys) ? action.keys : []) this.#changedKeys.add(key);
+      if ('key' in action) this.#changedKeys.add(action.key);
+    }
+    const horizons = actions.flatMap((action) => (action.kind === 'horizon' ? (action.ms ?? Infinity) : []));
+    this.#horizonMs = horizons.length === 0 ? DEFAULT_HORIZON_MS : Math.max(...horizons);
+    parts.network.scheduler.after(0, () => this.#look());
+  }
+
+  /** Adds an acknowledged write, or batch, to the story. */
+  accepted(stamp: AcceptStamp, keys: readonly string[], operation: KvOperation): void {
+    const valueBytes =
+      'value' in operation ? operation.value.length : 'bytes' in operation ? operation.bytes.length : 0;
+    let bytes = 0;
+    for (const key of keys) {
+      const size = key.length + valueBytes + WRITE_BYTES;
+      const before = this.#overwritten.get(key);
+      this.#overwritten.set(key, before === undefined ? 0 : Math.max(before, size));
+      if (before !== undefined) this.#overwrittenBytes += Math.max(size - before, 0);
+      bytes += size;
+    }
+
+    const [key = ''] = keys;
+    const write = { stamp, key, isPut: !this.#changedKeys.has(key), bytes, at: this.#now };
+    const writes = this.#story.get(stamp.origin) ?? [];
+    // Two clients may get their acknowledgements in another order than their stamps.
+    writes.splice(
+      writes.findLastIndex((it) => it.stamp.acceptTime < stamp.acceptTime || it.at < write.at) + 1,
+      0,
+      write,
+    );
+    this.#story.set(stamp.origin, writes);
+    this.#byStamp.set(nameOf(stamp), write);
+  }
+
+  /** Notes a batch that a replica has taken. */
+  took(machine: SimMachine, peer: string, batch: PullBatch<KvOperation>): void {
+    const site = this.#sites.get(machine.id);
+    if (site?.disk === machine.disk && this.#now <= this.#parts.plan.durationMs)
+      site.taken.push({ peer, batch, run: machine.runs });
+  }
+
+  /** Checks, after the replicas have converged, that none waits for the writes of a gap. */
+  end(): void {
+    for (const machine of this.#parts.machines.values()) {
+      withStatus(machine, ({ notices = [], noticeCodes = [] }) => {
+        const notice = notices[noticeCodes.indexOf('gaps')];
+        if (notice !== undefined) this.#fail('gap stays open among connected replicas', machine.id, notice);
+      });
+    }
+    this.#parts.network.scheduler.runUntil(this.#now + LOOK_MS);
+  }
+
+  get #now(): number {
+    return this.#parts.network.scheduler.now;
+  }
+
+  get #isDemanding(): boolean {
+    return this.#now >= (this.#parts.plan.progressFromMs ?? 0);
+  }
+
+  #look(): void {
+    const { plan, machines, network, peersOf } = this.#parts;
+    if (this.#now + LOOK_MS <= plan.durationMs) network.scheduler.after(LOOK_MS, () => this.#look());
+    for (const machine of machines.values()) {
+      if (this.#sites.get(machine.id)?.disk !== machine.disk) this.#sites.set(machine.id, this.#newSite(machine));
+    }
+
+    for (const site of this.#sites.values()) {
+      const { machine, showing } = site;
+      // What a replica shows before its flush may be undone.
+      const fresh = machine.isSettled ? showing.look(this.#story) : [];
+      if (machine.isSettled) this.#checkService(site, fresh.length > 0 || site.taken.length > 0);
+    }
+
+    for (const site of this.#sites.values()) {
+      const { machine } = site;
+      for (const peer of peersOf(machine.id)) this.#follow(site, this.#inbound(site, peer.id));
+      if (machine.isSettled) this.#takeArrivals(site);
+      site.run = machine.isRunning ? machine.runs : null;
+      if (machine.isSettled) for (const inbound of site.from.values()) this.#checkInbound(site, inbound);
+    }
+  }
+
+  #newSite(machine: SimMachine): Site {
+    const others = [...this.#sites.values()].filter((site) => site.machine !== machine);
+    return {
+      machine,
+      disk: machine.disk,
+      showing: new Showing(machine),
+      residents: new Residents(machine),
+      awaited: [...new Set(others.flatMap(({ showing }) => showing.writes))],
+      hasBegun: false,
+      run: null,
+      servedAt: 0,
+      taken: [],
+      from: new Map(),
+    };
+  }
+
+  #inbound(site: Site, peer: string): Inbound {
+    const { plan, network } = this.#parts;
+    const sender = this.#sites.get(peer) as Site;
+    const known = site.from.get(peer);
+    if (known?.sender === sender) return known;
+    const inbound = {
+      sender,
+      reference: new ReferenceLink(plan.antiEntropyMs),
+      // What has arrived from a sender that was replaced must still appear.
+      arrivals: known?.arrivals ?? new Arrivals((what) => network.recorder.reach(what)),
+      offered: 0,
+      spell: null,
+      noticeCheckedAt: 0,
+    };
+    site.from.set(peer, inbound);
+    return inbound;
+  }
+
+  /** Moves the reference link on by the time since the last look. */
+  #follow(site: Site, inbound: Inbound): void {
+    const { network } = this.#parts;
+    const { sender, reference, arrivals } = inbound;
+    const ends = [sender.machine, site.machine] as const;
+    const [there, back] = [network.wire(ends[0].host, ends[1].host), network.wire(ends[1].host, ends[0].host)];
+    const isUp = !there.isCut && !back.isCut && ends.every((end) => end.isRunning && !end.host.process.isPaused);
+    const spell = isUp ? `${ends[0].runs} ${ends[1].runs} ${there.cuts + back.cuts}` : null;
+    const wasUp = spell !== null && spell === inbound.spell;
+    inbound.spell = spell;
+
+    const isWaiting = [...site.from.values()].some(
+      (other) => other !== inbound && other.arrivals.isInSnapshot && other.arrivals.quietMs < OTHER_SNAPSHOT_MS,
+    );
+    if (!wasUp || !this.#isDemanding) reference.down(LOOK_MS);
+    else if (!isWaiting || arrivals.isInSnapshot) {
+      const delayMs = (there.pace?.delayMs ?? 0) + (back.pace?.delayMs ?? 0);
+      reference.up(LOOK_MS, { ...there.pace, delayMs });
+    }
+    if (site.run !== site.machine.runs) arrivals.quietInRunMs = 0;
+    else if (site.machine.isRunning) {
+      arrivals.quietMs += LOOK_MS;
+      arrivals.quietInRunMs += LOOK_MS;
+    }
+
+    const { writes } = sender.showing;
+    for (const write of writes.slice(inbound.offered)) if (!site.showing.has(write)) reference.add(write);
+    inbound.offered = writes.length;
+  }
+
+  #takeArrivals(site: Site): void {
+    for (const { peer, ...arrival } of site.taken.splice(0)) {
+      const inbound = site.from.get(peer);
+      if (inbound === undefined) continue;
+      const isDurable = arrival.run === site.machine.runs;
+      inbound.arrivals.took(arrival, (stamp) => (isDurable ? this.#byStamp.get(nameOf(stamp)) : undefined));
+      if (arrival.batch.store !== null) inbound.reference.allowSnapshot(this.#sizesAt(inbound.sender));
+      site.hasBegun ||= isDurable && (arrival.batch.store?.entries ?? arrival.batch.writes).length > 0;
+    }
+  }
+
+  #sizesAt({ showing }: Site): StorySizes {
+    return { bytes: showing.bytes, overwrittenBytes: this.#overwrittenBytes };
+  }
+
+  /** A replica that has been whole serves its residents. A new one may refuse, but must not pass for empty. */
+  #checkService(site: Site, isActive: boolean): void {
+    const { machine, showing, residents } = site;
+    const { recorder } = this.#parts.network;
+    const intervalMs = site.run !== machine.runs ? 0 : isActive ? ACTIVE_LOOK_MS : IDLE_LOOK_MS;
+    if (!this.#isDemanding || this.#now < site.servedAt + intervalMs) return;
+    site.servedAt = this.#now;
+    site.awaited = site.awaited.filter((write) => !showing.has(write));
+    if (site.awaited.length === 0) {
+      recorder.looked('progress-service');
+      const keys = new Set([showing.writes.at(-1)?.key ?? 'a', showing.writes[0]?.key ?? 'b']);
+      const refusal = residents.refusal([...keys]);
+      if (refusal !== null)
+        this.#fail('whole replica refuses its own users', machine.id, `it does not serve ${refusal}`);
+    } else if (site.hasBegun) {
+      const answer = residents.scan();
+      recorder.reach(answer === 'refused' ? 'first-syncs-refusing' : 'first-syncs-serving');
+      if (answer === 'empty') this.#fail('first sync passes for empty store', machine.id, 'a scan finds no key');
+    }
+  }
+
+  #checkInbound(site: Site, inbound: Inbound): void {
+    const { machine, showing } = site;
+    const { sender, reference, arrivals } = inbound;
+    const where = `${machine.id} from ${sender.machine.id}`;
+    const isOnlySource = [...site.from.values()].every((it) => it === inbound || it.arrivals.quietMs > IDLE_LOOK_MS);
+    const shown = arrivals.takeShown((write) => showing.has(write) || isReadable(machine, write));
+    if (isOnlySource) arrivals.countEarly(shown.filter(showing.has).length);
+    if (inbound.spell === null) arrivals.cut();
+    const late = reference.overdue(showing.has, this.#sizesAt(sender));
+    if (!this.#isDemanding) return;
+
+    this.#parts.network.recorder.looked('progress-bounds');
+    if (late !== null && isReadable(machine, late) && machine.replica?.status.gaps.length !== 0)
+      this.#fail('gap does not close in time', where, `a session that has read ${describe(late)} is refused`);
+    else if (late !== null) {
+      const what = arrivals.isInSnapshot ? 'snapshot' : 'write';
+      this.#fail(`${what} is not readable in time`, where, `the link could have carried ${describe(late)}`);
+    }
+
+    const [hidden] = arrivals.hidden;
+    if (hidden === undefined) return;
+    if (arrivals.quietMs > HORIZONS * this.#horizonMs + COMPACTIONS * this.#parts.plan.compactMs)
+      this.#fail('write stays hidden beyond the horizon', where, describe(hidden));
+    this.#checkNotice(site, inbound, hidden);
+  }
+
+  /** Checks that a stuck transfer has a notice, which names the sender or the origin of the first hidden write. */
+  #checkNotice({ machine }: Site, inbound: Inbound, hidden: StoryWrite): void {
+    if (inbound.arrivals.quietInRunMs < NOTICE_MS || this.#now < inbound.noticeCheckedAt + IDLE_LOOK_MS) return;
+    inbound.noticeCheckedAt = this.#now;
+    const sender = inbound.sender.machine.id;
+    const names = [sender, replicaIdOf(hidden.stamp.origin)];
+    withStatus(machine, ({ notices = [] }) => {
+      this.#parts.network.recorder.reach('stuck-transfers');
+      if (notices.some((notice) => names.some((name) => notice.includes(name)))) return;
+      const detail = `${describe(hidden)} has arrived, and is hidden`;
+      this.#fail('a stuck transfer has no notice', `${machine.id} from ${sender}`, detail);
+    });
+  }
+
+  /** `kind` has six words, which name the violation. */
+  #fail(kind: string, where: string, detail: string): void {
+    if (this.#reported.has(`${kind} ${where}`)) return;
+    this.#reported.add(`${kind} ${where}`);
+    this.#parts.network.recorder.failed(`${kind}: ${where}: ${detail}`);
+  }
+}
+
+function withStatus(machine: SimMachine, take: (status: Status) => void): void {
+  machine.ask((driver) =>
+    driver.status((outcome) => {
+      if (outcome.ok) take(outcome.value);
+    }),
+  );
+}
+
+function nameOf({ origin, acceptTime }: AcceptStamp): string {
+  return `${acceptTime}@${origin}`;
+}
+
+function describe({ key, stamp, at }: StoryWrite): string {
+  return `the write of ${key} that ${replicaIdOf(stamp.origin)} accepted at ${at} ms`;
+}

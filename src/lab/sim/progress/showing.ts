@@ -1,0 +1,72 @@
+import type { Origin } from '../../../base/ids.js';
+import { VersionVector } from '../../../kv/core/model/version-vector.js';
+import type { AcceptStamp } from '../../../kv/core/model/write.js';
+import type { SimMachine } from '../sim-machine.js';
+
+/** A write that a client of the story has made. */
+export interface StoryWrite {
+  readonly stamp: AcceptStamp;
+  /** Its key, or the first of its batch. */
+  readonly key: string;
+  /** True if the story only ever puts lasting values to the key. The key then shows this write, or a later one. */
+  readonly isPut: boolean;
+  /** About its size on the wire. */
+  readonly bytes: number;
+  /** The virtual time at which it was acknowledged. */
+  readonly at: number;
+}
+
+/** The writes of a story by origin, each in the order of their stamps. */
+export type Story = ReadonlyMap<Origin, readonly StoryWrite[]>;
+
+/** True if a new session at the replica reads the write, or one that has replaced it. */
+export function isReadable(machine: SimMachine, write: StoryWrite): boolean {
+  if (!write.isPut) return servesReaderOf(machine, write);
+  const reply = machine.replica?.read({ key: write.key, needs: null }, machine.wallMs);
+  return reply?.kind === 'found' && reply.stamp.acceptTime >= write.stamp.acceptTime;
+}
+
+/** True if the replica serves a session that has read the write elsewhere. */
+function servesReaderOf({ replica, wallMs }: SimMachine, { key, stamp }: StoryWrite): boolean {
+  const reply = replica?.read({ key, needs: new VersionVector([[stamp.origin, stamp.acceptTime]]) }, wallMs);
+  return reply?.kind === 'found' || reply?.kind === 'absent';
+}
+
+/** Follows which writes of the story one data directory shows. It learns that only by reading. */
+export class Showing {
+  /** The writes in the order in which they were first shown, and their total size. */
+  readonly writes: StoryWrite[] = [];
+  bytes = 0;
+  readonly #machine: SimMachine;
+  readonly #shown = new Set<StoryWrite>();
+  /** For each origin, the number of its writes that are shown. */
+  readonly #counts = new Map<Origin, number>();
+
+  constructor(machine: SimMachine) {
+    this.#machine = machine;
+  }
+
+  readonly has = (write: StoryWrite): boolean => this.#shown.has(write);
+
+  /** Reads the next writes of each origin. Returns those that are shown for the first time. */
+  look(story: Story): readonly StoryWrite[] {
+    const fresh: StoryWrite[] = [];
+    for (const [origin, writes] of story) {
+      let count = this.#counts.get(origin) ?? 0;
+      for (let next = writes[count]; next !== undefined && this.#shows(next); next = writes[++count]) fresh.push(next);
+      this.#counts.set(origin, count);
+    }
+
+    fresh.sort((a, b) => a.stamp.acceptTime - b.stamp.acceptTime);
+    for (const write of fresh) {
+      this.#shown.add(write);
+      this.writes.push(write);
+      this.bytes += write.bytes;
+    }
+    return fresh;
+  }
+
+  #shows(write: StoryWrite): boolean {
+    return servesReaderOf(this.#machine, write) && isReadable(this.#machine, write);
+  }
+}

@@ -74,6 +74,14 @@ groups:
           summary: "Replica {{ $labels.peer }} has been unreachable from {{ $labels.instance }} for 6 hours"
           action: Check the network and the address. If the machine will not return, run `barista retire`.
 
+      - alert: BaristaSyncStalled
+        expr: barista_peer_stalled_seconds > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "Replica {{ $labels.peer }} has writes for {{ $labels.instance }}, and none has arrived in {{ $value | humanizeDuration }} of contact"
+          action: Run `barista status` on this replica. Its notice has the error of the last pull.
+
       - alert: BaristaPeerLags
         expr: barista_peer_lag_seconds > 86400
         for: 15m

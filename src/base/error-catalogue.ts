@@ -178,10 +178,8 @@ export const CATALOGUE = {
     advice: 'It switches to a new incarnation and replicates its writes automatically. If it does not, restart it.',
   },
   ERR_BEHIND: {
-    when: 'One of the replicas must first install a snapshot, because its peer has compacted writes that it is missing.',
-    advice:
-      'It catches up automatically while it is linked with its peers. To read several keys meanwhile, use ' +
-      'another replica or read one key at a time.',
+    when: 'A replica is catching up: its first sync is unfinished, or it is installing a snapshot.',
+    advice: 'It catches up automatically while it is linked with its peers. Meanwhile, use another replica.',
   },
   ERR_NOT_LINKED: {
     when: 'The two replicas are not linked.',
@@ -300,8 +298,8 @@ export const CATALOGUE = {
     advice: 'Retry, and do not change a file while it is being uploaded.',
   },
   ERR_NO_ROOM: {
-    when: "There is no room for an attachment's content.",
-    advice: 'Free some space, then put the attachment again. The key is unchanged, and other writes continue.',
+    when: "There is no room for an attachment's content, or for a peer's snapshot.",
+    advice: 'Free some space, then put the attachment again; a snapshot continues by itself. No key has changed, and other writes continue.',
   },
   ERR_OUTPUT: {
     when: 'The output cannot be written to standard output or to the output file.',

@@ -217,6 +217,17 @@ export const integer: Codec<number> = {
   write: (writer, number) => writer.i64(checkInteger(number)),
 };
 
+/** A count that only informs. It is clamped instead of checked, since a wrong one must not fail its message. */
+export const estimate: Codec<number> = {
+  ...integer,
+  read: (reader) => clampedCount(reader.i64()),
+  write: (writer, number) => writer.i64(clampedCount(number)),
+};
+
+function clampedCount(number: number): number {
+  return Math.min(Math.max(Math.round(number) || 0, 0), Number.MAX_SAFE_INTEGER);
+}
+
 function checkInteger(number: number): number {
   if (Number.isSafeInteger(number)) return number;
   throw new FieldError('ERR_INVALID_VALUE', 'not a safe integer');

@@ -8,7 +8,7 @@ export type * from '../client/query/api.js';
 export type * from '../client/query/local-session.js';
 export * from '../client/session/exports.js';
 export * from '../formats/library.js';
-export type { LinkStatus, OneWay, Progress, Status } from '../kv/core/messages/admin.js';
+export type { Backlog, LinkStatus, OneWay, Progress, Status } from '../kv/core/messages/admin.js';
 export type { ClusterTerms, Drift, HistoryKind, Horizon } from '../kv/core/messages/messages.js';
 export type { VersionVector } from '../kv/core/model/version-vector.js';
 export type { TieBreak } from '../kv/core/model/write.js';

@@ -490,7 +490,7 @@ describe('status', () => {
     const facts = [
       'replica till 7#1',
       'cluster bar',
-      'protocol 5',
+      'protocol 6',
       'tie-break higher',
       'clock logical',
       'retry-window 600000ms',
@@ -510,7 +510,7 @@ describe('status', () => {
       id: 'till 7',
       incarnation: 1,
       cluster: 'bar',
-      protocol: 5,
+      protocol: 6,
       tieBreak: 'higher',
       clock: 'logical',
       retryWindowMs: 600_000,

@@ -1,3 +1,5 @@
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { refused } from '../../src/base/outcome.js';
@@ -6,7 +8,7 @@ import { openReplica } from '../../src/server/library.js';
 import { freshFolder } from '../net/tls/certificates.js';
 import { run } from './running.js';
 
-/* What a replica shows, it passes on, or `status`, `backup` and `verify` say that it does not. */
+/* `status` and `verify` report the writes that a replica does not pass on. `backup` reports those that it also shows. */
 
 const KEYS = ['a', 'b', 'c', 'd'];
 const INTERRUPTED =
@@ -50,10 +52,7 @@ const verify = ({ at }) => run(['verify', '--replication-timeout', '50ms', '--at
 async function expectReported({ office, depot, resume }) {
   await expect.poll(() => noticesOf(office)).toContainEqual(expect.stringMatching(INTERRUPTED));
   expect(await depot.session.get('a')).toEqual({ kind: 'absent' });
-  expect(await backUp(office)).toMatchObject({
-    status: 3,
-    out: expect.stringContaining('stale the store, because the replica has writes of till from an unfinished sync'),
-  });
+  expect(await backUp(office)).toMatchObject({ status: 0, error: '' });
   const { status, out, error } = await verify(depot);
   expect([status, error]).toEqual([2, expect.stringContaining('may hold different writes')]);
   expect(out).toMatch(/^unclaimed office#\d+ till#\d+$/m);
@@ -99,13 +98,16 @@ test('the keys of an interrupted snapshot are reported, also once its sender is 
   await sellAndCompact(till);
   interruptTill();
   await run(['link', `till=${till.at}`, '--at', office.at]);
-  await expect.poll(() => noticesOf(office)).toContainEqual(expect.stringContaining('(2) are hidden'));
+  await expect.poll(() => noticesOf(office)).toContainEqual(expect.stringContaining('(2) are stored, but hidden'));
   await till.replica.close();
   expect(await backUp(office)).toMatchObject({ status: 3 });
 
   for (const command of ['retire', 'unlink']) await run([command, 'till', '--at', office.at]);
   await expect.poll(() => noticesOf(office), { timeout: 20_000 }).toContainEqual(expect.stringMatching(INTERRUPTED));
-  expect(await backUp(office)).toMatchObject({ status: 3 });
+  expect(await backUp(office)).toMatchObject({
+    status: 3,
+    out: expect.stringContaining('stale the store, because the replica has writes of till from an unfinished sync'),
+  });
 
   await office.session.put('own', 'write');
   const compact = () => run(['compact', '--at', office.at]).then(() => office.replica.status());
@@ -117,18 +119,44 @@ test('the keys of an interrupted snapshot are reported, also once its sender is 
   expect(await (await open('office', { dataDir })).session.get('a')).toMatchObject({ value: 'sold' });
 });
 
-test('a transfer that is running causes no notice, and a backup waits for it', async () => {
+test('a transfer that is running causes no notice, and does not make a backup partial', async () => {
   const till = await open('till');
+  const office = await open('office');
+  await run(['link', `till=${till.at}`, '--at', office.at]);
+  await (await office.session.put('own', 'write')).replicated(2);
+  await run(['unlink', 'till', '--at', office.at]);
   for (let i = 0; i < 200; i++) await till.session.put(`k${i}`, 'sold');
   const serve = Replica.prototype.serve;
   const spy = vi.spyOn(Replica.prototype, 'serve').mockImplementation(function (request, now) {
     return serve.call(this, this.id === 'till' ? { ...request, writesMax: 1 } : request, now);
   });
   onTestFinished(() => spy.mockRestore());
-  const office = await open('office', { peers: [till.at] });
+  await office.replica.link('till', till.at);
   let status = await office.replica.status();
   while (status.unclaimed === undefined) status = await new Promise(setImmediate).then(() => office.replica.status());
   expect(status.notices).toEqual([]);
   const backup = await run(['backup', join(freshFolder(), 'backup'), '--at', office.at]);
-  expect(backup).toMatchObject({ status: 0, out: expect.stringContaining('\nentries 200\n') });
+  expect(backup).toMatchObject({ status: 0, error: '' });
+});
+
+test('a snapshot waits for room on the disk, with a notice, while the replica serves its clients', async () => {
+  const [till, office] = [await open('till'), await open('office', { dataDir: join(freshFolder(), 'office') })];
+  await sellAndCompact(till);
+  const { statfsSync } = fs;
+  const disk = vi.spyOn(fs, 'statfsSync').mockImplementation((path) => {
+    const real = statfsSync(path);
+    return { ...real, blocks: 2 ** 34 / real.bsize, bavail: (40 * 2 ** 20) / real.bsize };
+  });
+  const free = () => {
+    disk.mockRestore();
+    syncBuiltinESMExports();
+  };
+  onTestFinished(free);
+  syncBuiltinESMExports();
+
+  await run(['link', `till=${till.at}`, '--at', office.at]);
+  await expect.poll(() => noticesOf(office)).toContainEqual(expect.stringMatching(/no room for its snapshot: 40 MiB/));
+  await office.session.put('own', 'write');
+  free();
+  await expect.poll(async () => (await office.session.get('d')).kind, { timeout: 60_000 }).toBe('found');
 });

@@ -37,7 +37,7 @@ ADVICE: Mapping[str, str] = {
     "ERR_TRANSACTION": "The transaction was rolled back. Retry it from its first statement.",
     "ERR_OUTCOME": "Check whether it was applied before you retry it.",
     "ERR_RETIRED": "It switches to a new incarnation and replicates its writes automatically. If it does not, restart it.",
-    "ERR_BEHIND": "It catches up automatically while it is linked with its peers. To read several keys meanwhile, use another replica or read one key at a time.",
+    "ERR_BEHIND": "It catches up automatically while it is linked with its peers. Meanwhile, use another replica.",
     "ERR_NOT_LINKED": "Link the two replicas first.",
     "ERR_PORT_IN_USE": "Choose another port, or 0 for a free one. cleanup-ports.sh stops replicas left by an earlier run.",
     "ERR_START": "Fix the error shown in the replica's output, then restart it.",

@@ -35,7 +35,7 @@ const SETTING_MEANINGS: Readonly<Record<Exclude<keyof Plan, 'replicas' | 'client
   compactMs: 'the compaction interval',
   maxDriftMs: "how far ahead a peer's clock may be",
   limits: 'small: lower internal limits, so that a few writes reach them',
-  transferBytes: "a replica's memory for unfinished transfers; 0: it merges each snapshot page as it arrives",
+  transferBytes: 'shrinks the steps in which a log is claimed and a snapshot is installed; 0: the smallest',
   group: 'the replicas named by `member` also form a group, with this election protocol',
   sql: 'the group also keeps an SQL database',
   progressFromMs: 'from this time on, writes must become readable as fast as the links allow, despite the faults',

@@ -50,3 +50,6 @@ export const WARNING_WINDOW_MS = 60_000;
 
 /** The milliseconds between the repetitions of a request whose replica has ended a wait, and still lacks writes. */
 export const REPEAT_MS = 10;
+
+/** The milliseconds between the repetitions of a call that an embedded replica has refused because it is catching up. */
+export const BEHIND_MS = 25;

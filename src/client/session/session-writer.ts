@@ -21,7 +21,8 @@ import { missingOf, type SessionRequests } from './session-requests.js';
 import { accepted, refusedFor } from './write-progress.js';
 
 /** The errors of a read after which a write of the key may still succeed. */
-const UNREADABLE: ReadonlySet<ErrorCode> = new Set(['ERR_BEHIND', 'ERR_DENIED', 'ERR_PROCEDURE']);
+const UNREADABLE: ReadonlySet<ErrorCode> = new Set(['ERR_DENIED', 'ERR_PROCEDURE']);
+const UNKNOWN = { kind: 'unknown' } as const;
 
 /** Submits a session's encoded writes and batches, and records them in its needs. */
 export class SessionWriter {
@@ -107,7 +108,11 @@ export class SessionWriter {
     // The session does not record this read. The program never sees the value, so it must not count as overwritten knowingly.
     const read = async (key: string): Promise<Seen> => {
       const asked = this.#needs.read(key);
-      const ask: Ask<ReadReply<Uint8Array>> = (connection, timeoutMs, done) => connection.read(asked, timeoutMs, done);
+      // A replica that is catching up accepts the write, so the read must not wait for it.
+      const ask: Ask<ReadReply<Uint8Array> | typeof UNKNOWN> = (connection, timeoutMs, done) =>
+        connection.read(asked, timeoutMs, (read) =>
+          done(!read.ok && read.error.code === 'ERR_BEHIND' ? succeed(UNKNOWN) : read),
+        );
       const reply = await this.#requests
         .serve(what, { ...options, timeoutMs: deadline.leftMs }, ask)
         .catch((thrown) => {

@@ -103,8 +103,6 @@ export class BundleView<Op> implements PeerConnection<Op> {
   }
 
   #isStuck({ store, writes: [first] }: PullBatch<Op>): boolean {
-    // Each request installs a part of the snapshot, which is progress too.
-    if (this.#replica().status.isInstalling) return false;
     const position = store === null ? `write ${first?.origin} ${first?.acceptTime}` : `page ${store.after}`;
     const reads = (this.#reads.get(position) ?? 0) + 1;
     this.#reads.set(position, reads);

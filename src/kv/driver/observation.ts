@@ -1,6 +1,7 @@
 import type { ErrorCode } from '../../base/errors.js';
 import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { retiredPeers } from '../core/membership/retired-peers.js';
+import type { Backlog } from '../core/messages/admin.js';
 import { VersionVector } from '../core/model/version-vector.js';
 import { dateOf } from '../core/model/write.js';
 import type { ReplicaStorage } from '../core/ports/storage.js';
@@ -24,8 +25,8 @@ export interface Observation {
   readonly oldestMember: Origin;
   /** True if the replica knows no other member. */
   readonly isAlone: boolean;
-  /** True while the replica is catching up, and so meets no session's needs. */
-  readonly isBehind: boolean;
+  /** True while the replica lacks much of the store. */
+  readonly isCatchingUp: boolean;
   readonly logWrites: number;
   readonly keys: number;
   readonly tombstones: number;
@@ -72,6 +73,7 @@ export interface PeerObservation {
   readonly currentAgoMs: number | null;
   /** The estimated number of writes that the current pull has yet to deliver. */
   readonly left: number;
+  readonly backlog: Backlog;
   /** The local writes that the peer last reported missing; null before its first report. */
   readonly lag: Lag | null;
   /** How far a timestamp that exceeds the drift limit is ahead of the time of day, in milliseconds; 0 if none does. */
@@ -88,12 +90,14 @@ export interface ObservedParts<Op> {
   readonly core: Replica<Op, unknown>;
   readonly storage: ReplicaStorage<Op>;
   readonly links: ReadonlyMap<ReplicaId, Link<Op>>;
+  readonly backlogOf: (link: Link<Op>) => Backlog;
   readonly refusal: string | null;
   readonly waiting: Waiting;
   readonly now: number;
 }
 
-export function observe<Op>({ core, storage, links, refusal, waiting, now }: ObservedParts<Op>): Observation {
+export function observe<Op>(parts: ObservedParts<Op>): Observation {
+  const { core, storage, links, backlogOf, refusal, waiting, now } = parts;
   const seen = core.seen();
   const isHybrid = core.terms.clock === 'hybrid';
   const today = core.timeOfDay(now);
@@ -114,6 +118,7 @@ export function observe<Op>({ core, storage, links, refusal, waiting, now }: Obs
         pulls,
         currentAgoMs: currentAt === null ? null : Math.max(now - currentAt, 0),
         left: progress === null ? 0 : progress.total - progress.done,
+        backlog: backlogOf(link),
         lag: held === null ? null : lagOf(storage, held[1], seen, ageOf),
         aheadMs: drift?.aheadMs ?? 0,
       };
@@ -124,7 +129,7 @@ export function observe<Op>({ core, storage, links, refusal, waiting, now }: Obs
     storageFails: refusal !== null,
     oldestMember: members.reduce(older, core.origin),
     isAlone: members.every((member) => member === core.origin),
-    isBehind: core.status.isCatchingUp,
+    isCatchingUp: core.status.isCatchingUp,
     logWrites: storage.size,
     ...core.status.counts,
     ...core.status.comparisons,

@@ -10,8 +10,9 @@ const NAMED_MAX = 8;
 /** The notices of unfinished transfers, by topic. */
 export function transferNotices(core: Core): Readonly<Record<string, string | null>> {
   return {
+    first: firstSyncNotice(core),
     behind: behindNotice(core),
-    held: heldNotice(core),
+    held: stagedNotice(core),
     unclaimed: unclaimedNotice(core),
     gaps: gapsNotice(core),
   };
@@ -21,40 +22,51 @@ function names(origins: readonly Origin[]): string {
   return [...new Set(origins.map(replicaIdOf))].slice(0, NAMED_MAX).join(', ');
 }
 
-/** The notice for snapshots that are in memory. One that is arriving is worth a notice only at a new replica. */
-function heldNotice({ status }: Core): string | null {
-  const isFirst = status.isCatchingUp && !status.isBehind;
-  const held = status.held.filter(({ state }) => isFirst || state === 'interrupted' || state === 'stale');
-  if (held.length === 0) return null;
-  const senders = names(held.map(({ from }) => from));
-  const count = held.reduce((sum, it) => sum + it.count, 0);
-  const state = isFirst ? `${CATCHING_UP}, and shows only its own writes` : 'a sync was interrupted';
-  return `${state}: ${AWAITS_SNAPSHOT} from replica ${senders}. The keys and writes received so far (${count}) are hidden, and a restart discards them. If that replica is lost for good, run \`barista retire\` for it to keep them`;
+function firstSyncNotice({ status: { firstSync } }: Core): string | null {
+  if (firstSync === undefined) return null;
+  const sender = replicaIdOf(firstSync.from);
+  const state = firstSync.isShown
+    ? 'shows only a part of the store, and refuses checks, devices and queries'
+    : 'serves only the keys that it has';
+  return `${CATCHING_UP}, and ${state}: its first sync, from replica ${sender}, is unfinished. If that replica is lost for good, sync with another one, or run \`barista retire ${sender}\``;
 }
 
-/** The notice for a snapshot that is merged as it arrives, since it could not be held. */
-function behindNotice({ id, status: { awaitedSource, isBehind } }: Core): string | null {
-  if (awaitedSource === null) return null;
+/** The notice for snapshots that are on disk. One that is arriving needs none. */
+function stagedNotice({ status }: Core): string | null {
+  const staged = status.staged.filter(({ from }) => !status.isReceivingFrom(replicaIdOf(from)));
+  if (staged.length === 0) return null;
+  const senders = names(staged.map(({ from }) => from));
+  if (status.isInstalling)
+    return `this replica is installing a snapshot from replica ${senders}. Some reads wait for that`;
+  const count = staged.reduce((sum, it) => sum + it.count, 0);
+  return `a sync was interrupted: ${AWAITS_SNAPSHOT} from replica ${senders}. The keys and writes received so far (${count}) are stored, but hidden. If that replica is lost for good, run \`barista retire\` for it to show them`;
+}
+
+/** The notice for a snapshot that an earlier release has merged in part. */
+function behindNotice({ id, status: { awaitedSource, isBehind, isInstalling } }: Core): string | null {
+  if (awaitedSource === null || isInstalling) return null;
   const state = isBehind
     ? `${CATCHING_UP}, and serves only single-key reads`
     : 'this replica refuses devices and queries, and may refuse scans and repeated reads';
   const source = replicaIdOf(awaitedSource);
   // An earlier edition did not record the source of its snapshot.
-  if (source === id) return `${state}: it waits for the rest of a snapshot. Link it with a peer`;
-  return `${state}: it waits for the rest of a snapshot from replica ${source}. If that replica is lost, sync with another one, or run \`barista retire ${source}\` against this replica to end the wait without the keys of that snapshot`;
+  if (source === id) return `${state}: ${AWAITS_SNAPSHOT}. Link it with a peer`;
+  return `${state}: ${AWAITS_SNAPSHOT} from replica ${source}. If that replica is lost, sync with another one, or run \`barista retire ${source}\` against this replica to end the wait without the keys of that snapshot`;
 }
 
-/** The notice for writes that an interrupted transfer has left. A replica that is catching up has its own. */
-function unclaimedNotice(core: Core): string | null {
-  const unclaimed = core.status.isBehind || core.status.isReceiving ? null : core.status.unclaimed;
-  if (unclaimed === null) return null;
-  const origins = unclaimed.sorted().map(([origin]) => origin);
-  const awaited = origins.filter((origin) => !core.membership.hasEnded(origin));
+/** The notice for the writes that an interrupted transfer has left, unless a running one is delivering their origin. */
+function unclaimedNotice({ status, membership }: Core): string | null {
+  const unclaimed = status.isBehind || status.isInstalling ? null : status.unclaimed;
+  const running = status.unfinished.filter(({ from }) => status.isReceivingFrom(replicaIdOf(from)));
+  const isArriving = (origin: Origin): boolean => running.some(({ received }) => received.has(origin));
+  const origins = (unclaimed?.sorted() ?? []).map(([origin]) => origin).filter((origin) => !isArriving(origin));
+  if (origins.length === 0) return null;
+  const awaited = origins.filter((origin) => !membership.hasEnded(origin));
   const remedy =
     awaited.length > 0
       ? `Restore the link to a replica that has all of them. If ${names(awaited)} is lost for good, run \`barista retire\` for it`
       : 'They are passed on once every member has reported, or at the latest when a later write is compacted here';
-  const { hidden } = core.status;
+  const hidden = status.hiddenOf(origins);
   const what = hidden === 0 ? 'shows writes' : `hides ${hidden === 1 ? '1 write' : `${hidden} writes`}`;
   return `a sync was interrupted, so this replica ${what} of ${names(origins)} that it does not pass on to peers, devices, the hub or backups. ${remedy}`;
 }

@@ -4,12 +4,14 @@ import type { FlushedStorage } from '../core/ports/storage.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { Answers } from './answers.js';
 import type { EagerSync } from './eager-sync.js';
+import type { Installer } from './installer.js';
 import type { StepContext } from './step-context.js';
 import type { Notices } from './warnings.js';
 
 interface UpkeepParts extends StepContext {
   readonly answers: Pick<Answers, 'changed' | 'feeds' | 'unflushed'>;
   readonly eager: Pick<EagerSync, 'notify'>;
+  readonly installer: Pick<Installer, 'resume'>;
   readonly notices: Pick<Notices, 'check'>;
   readonly storage: Pick<FlushedStorage<KvOperation>, 'purge'>;
   /** Returns `Driver.keepsExpired`. */
@@ -35,11 +37,12 @@ export class Upkeep {
   compact(isAsked: boolean, done: (more: boolean) => void): void {
     const { current, outage, gate, answers, eager, notices, keepsExpired, clock, settings } = this.#parts;
     const claimed = current.replica.seen();
-    if (outage.ofWrites === null) current.replica.tidyHeld(clock.now());
     const more =
       outage.ofWrites === null &&
       answers.feeds.quietly(() => current.replica.compact(clock.now(), keepsExpired(), isAsked));
     gate.changed('claims');
+    // The sender of a staged snapshot may count as lost now.
+    this.#parts.installer.resume();
     // Compaction may have claimed writes of replicas that are gone.
     if (!claimed.dominates(current.replica.seen())) {
       eager.notify();

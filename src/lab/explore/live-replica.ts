@@ -127,7 +127,7 @@ export class LiveReplica {
     const kept = [...keysOf(storage)].map((key) => [key, storage.base(key), storage.history(key)]);
     // These values are read only when a replica is opened.
     const beside = restarts ? [storage.highestTime, storage.loadSeen(), storage.loadState()] : null;
-    const own = this.#steps.fingerprint({ restarts, lives: this.#setup.lives });
+    const own = this.#steps.fingerprint({ lives: this.#setup.lives });
     return `${own} | ${canonical(kept)} ${canonical(beside)}`;
   }
 

@@ -82,7 +82,6 @@ export class Shop {
           ...{
             onDeath: () => undefined,
             onNoticed: () => undefined,
-            holdsAll: false,
             onBatch: () => undefined,
             onIncarnation: () => undefined,
           },

@@ -1,4 +1,4 @@
-import type { ClientId } from '../../base/ids.js';
+import { type ClientId, replicaIdOf } from '../../base/ids.js';
 import type { Done } from '../../base/outcome.js';
 import { type Tracked, trackGet, trackGetMany } from '../../client/session/bookkeeping.js';
 import type { PullBatch, ReadReply, ReadRequest } from '../../kv/core/messages/messages.js';
@@ -17,13 +17,10 @@ type Core = Replica<KvOperation, Uint8Array>;
  */
 export class AvailabilityCheck {
   readonly #recorder: Recorder;
-  /** True if every snapshot of the run fits in memory, and is applied in one step. Repeated restarts end that. */
-  #holdsAll: boolean;
   readonly #sessions = [GUARANTEES, undefined].map((it) => new Session<KvOperation>('resident' as ClientId, it));
 
-  constructor(recorder: Recorder, holdsAll: boolean) {
+  constructor(recorder: Recorder) {
     this.#recorder = recorder;
-    this.#holdsAll = holdsAll;
   }
 
   get(replica: Core, key: string, done: Done<ReadReply<Uint8Array>>): Done<ReadReply<Uint8Array>> {
@@ -38,11 +35,12 @@ export class AvailabilityCheck {
     return this.#read(replica, undefined, (session) => trackGetMany(session, keys), done);
   }
 
-  /** Counts the batches that the replica holds, and those with which it claims a pinned target. */
+  /** Counts the batches that the replica stages, and those with which it claims a milestone. */
   integrated({ status }: Core, batch: PullBatch<KvOperation>, hasClaimed: boolean): void {
-    if (batch.store !== null && status.hasGivenUpHolding(batch.from)) this.#holdsAll = false;
-    if (batch.store !== null && status.held.length > 0) this.#recorder.looked('held-pages');
-    if (batch.reachesTarget === true && hasClaimed) this.#recorder.looked('pinned-targets');
+    const staged = batch.store === null ? undefined : status.stagedFrom(replicaIdOf(batch.from));
+    if (staged !== undefined) this.#recorder.looked('staged-pages');
+    if (staged?.pass != null && staged.paged !== null) this.#recorder.looked('pages-of-later-passes');
+    if (batch.reachesTarget === true && hasClaimed) this.#recorder.looked('milestones');
   }
 
   /** Checks a read that is about to be served. The returned function records its reply, and passes it to `done`. */
@@ -53,14 +51,13 @@ export class AvailabilityCheck {
     done: Done<Reply>,
   ): Done<Reply> {
     const recorder = this.#recorder;
-    if (status.isJoining) {
-      if (this.#holdsAll) recorder.failed(`unavailable during a snapshot transfer: ${id} has merged a part of it`);
-      return done;
-    }
+    // The driver repeats a read that an installation has refused.
+    if (status.isInstalling || status.firstSync?.isShown === false) return done;
+    if (status.isJoining) recorder.failed(`unavailable during a snapshot transfer: ${id} has merged a part of it`);
 
     recorder.looked('availability');
     if (status.received.length > 0 && status.hidden > 0) recorder.looked('reads-beside-hidden-writes');
-    if (status.held.length > 0) recorder.looked('reads-beside-held-pages');
+    if (status.staged.length > 0) recorder.looked('reads-beside-staged-pages');
     const reads = this.#sessions.map(track);
     for (const { request } of reads) {
       const missing = reader.missing(request.needs, key);

@@ -183,7 +183,7 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
   const ofStore = isGroup ? [] : draw(seededRandom(seed ^ OPERATING), [...STORE_FAULTS], workload);
   const undetected = isGroup ? [] : draw(seededRandom(seed ^ UNDETECTED), [...UNDETECTED_FAULTS], workload);
   const transfers = seededRandom(seed ^ TRANSFERS);
-  // The snapshots of a run are small, so half of the runs lower the limit beyond which they are merged as they arrive.
+  // The transfers of a run are small, so half of the runs lower the steps of milestones and of installations.
   const transferBytes = pickOf([null, null, 20_000, 0], transfers);
   const ofTransfers = isGroup ? [] : draw(transfers, [...TRANSFER_FAULTS], workload);
   const hasFaults = options.faults === 'all' || (options.faults !== 'none' && options.faults.length > 0);

@@ -45,7 +45,7 @@ export interface Plan {
   readonly maxDriftMs: number | null | 'default';
   /** `small`: behaviour that takes thousands of writes in production happens after a few (small-limits.ts). */
   readonly limits: 'usual' | 'small';
-  /** A replica's memory for held transfers, and for pinned targets, in bytes; absent: as in a server. */
+  /** Lowers the steps of transfers to those of a log of about this many bytes; absent: as in a server. */
   readonly transferBytes?: number;
   /** The leader election protocol of the replicas' group; `none`: they form no group. */
   readonly group: 'none' | GroupOrder;

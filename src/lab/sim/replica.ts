@@ -3,7 +3,7 @@ import { type Log, SILENT_LOG } from '../../base/log.js';
 import { succeed, unwrap } from '../../base/outcome.js';
 import { withAnswers } from '../../kv/core/messages/calls.js';
 import type { ClusterTerms } from '../../kv/core/messages/messages.js';
-import { type CoreLimits, TRANSFER_LIMITS } from '../../kv/core/model/limits.js';
+import type { CoreLimits } from '../../kv/core/model/limits.js';
 import type { FlushedStorage } from '../../kv/core/ports/storage.js';
 import { Replica } from '../../kv/core/replica/replica.js';
 import { Driver } from '../../kv/driver/driver.js';
@@ -35,8 +35,7 @@ export interface SimReplicaSpec {
 /** Starts a replica on a host: the real driver and core, on virtual time. It stops with the host's process. */
 export function startReplica(host: ReplicaHost, spec: SimReplicaSpec): Driver {
   const process = host.start();
-  const { terms, settings, storage, maxDriftMs, procedures = new Procedures() } = spec;
-  const limits = { ...TRANSFER_LIMITS, ...spec.limits };
+  const { terms, settings, storage, maxDriftMs, limits = {}, procedures = new Procedures() } = spec;
   const machine = kvMachineWith(procedures);
   let { origin } = spec;
   const life = process.steadyMs;

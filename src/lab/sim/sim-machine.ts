@@ -59,8 +59,6 @@ export interface SimMachineParts {
   /** Null if expiry is not checked. */
   readonly expiries: ExpiryCheck | null;
   readonly limits: SimLimits;
-  /** As in `AvailabilityCheck`. */
-  readonly holdsAll: boolean;
   /** Called when the replica has taken a batch of `sender`. With `more`, its pull continues. */
   readonly onBatch: (machine: SimMachine, sender: ReplicaId, batch: PullBatch<KvOperation>, more: boolean) => void;
   readonly checksum: (bytes: Uint8Array) => number;
@@ -232,7 +230,7 @@ export class SimMachine {
     const seen = replica.seen();
     const isBeyond = (origin: Origin): boolean =>
       storage.run(origin, seen.get(origin), Number.POSITIVE_INFINITY).next().done !== true;
-    if (replica.status.held.length > 0) return true;
+    if (replica.status.staged.length > 0) return true;
     return replica.status.received.some((it) => !seen.dominates(it)) || [...storage.origins()].some(isBeyond);
   }
 
@@ -341,8 +339,8 @@ export class SimMachine {
   }
 
   get #availabilityCheck(): AvailabilityCheck {
-    const { network, holdsAll } = this.#parts;
-    const check = this.#availability.get(this.#disk) ?? new AvailabilityCheck(network.recorder, holdsAll);
+    const { network } = this.#parts;
+    const check = this.#availability.get(this.#disk) ?? new AvailabilityCheck(network.recorder);
     this.#availability.set(this.#disk, check);
     return check;
   }

@@ -291,7 +291,6 @@ export class World {
       maxDriftMs: this.#plan.maxDriftMs === 'default' ? undefined : this.#plan.maxDriftMs,
       expiries: this.#expiries,
       limits: limitsOf(this.#plan),
-      holdsAll: this.#plan.transferBytes === undefined && this.#plan.limits === 'usual',
       onBatch: (machine, sender, batch, more) => {
         // A replica that ends a pull early has declined the batch.
         if (more || !batch.more) this.progress?.took(machine, sender, batch);

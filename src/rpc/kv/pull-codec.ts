@@ -27,6 +27,7 @@ import {
   clusterName,
   count,
   elementsMax,
+  estimate,
   hops,
   key,
   milliseconds,
@@ -118,6 +119,7 @@ export const pullRequest: Codec<WithFleetNews<PullRequest>> = structOf<WithFleet
   .optional(17, 'compacted', time, ({ compacted }) => compacted ?? null)
   .optional(18, 'compare', compareRequest, ({ compare }) => compare ?? null)
   .optional(19, 'wantsStarts', bool, ({ wantsStarts }) => wantsStarts ?? null)
+  .optional(20, 'staged', versionVector, ({ staged }) => staged ?? null)
   .optional(40, 'fleet', fleetNews, ({ fleet }) => fleet ?? null)
   .build(
     (
@@ -140,6 +142,7 @@ export const pullRequest: Codec<WithFleetNews<PullRequest>> = structOf<WithFleet
       compacted,
       compare,
       wantsStarts,
+      staged,
       fleet,
     ) => ({
       terms,
@@ -157,6 +160,7 @@ export const pullRequest: Codec<WithFleetNews<PullRequest>> = structOf<WithFleet
       reportHops: reportHops ?? undefined,
       compacted: compacted ?? undefined,
       compare: compare ?? undefined,
+      ...(staged === null ? {} : { staged }),
       ...(edition === null ? {} : { edition }),
       ...(ahead === true ? { ahead } : {}),
       ...(wantsStarts === true ? { wantsStarts } : {}),
@@ -169,7 +173,12 @@ export const standing: Codec<CompactionStatus> = structOf<CompactionStatus>('Sta
   .required(2, 'floor', time, (standing) => standing.admitsAfter)
   .required(3, 'clock', time, (standing) => standing.clock)
   .required(4, 'members', count, (standing) => standing.members)
-  .build((base, admitsAfter, clock, members) => ({ base, admitsAfter, clock, members }));
+  .optional(5, 'isNew', bool, ({ isNew }) => isNew ?? null)
+  .optional(6, 'isPartial', bool, ({ isPartial }) => isPartial ?? null)
+  .build((base, admitsAfter, clock, members, isNew, isPartial) => {
+    const standing = { base, admitsAfter, clock, members };
+    return isNew ? { isNew, ...(isPartial && { isPartial }), ...standing } : standing;
+  });
 
 export const storePage: Codec<SnapshotPage<KvOperation>> = structOf<SnapshotPage<KvOperation>>('StorePage')
   .required(1, 'time', time)
@@ -271,7 +280,7 @@ export const pullBatch: Codec<WithFleetNews<PullBatch<KvOperation>>> = structOf<
   .required(5, 'more', bool, (batch) => batch.more)
   .required(6, 'standing', standing, (batch) => batch.standing)
   .optional(7, 'store', storePage, (batch) => batch.store)
-  .optional(8, 'left', time, (batch) => batch.left)
+  .optional(8, 'left', estimate, (batch) => batch.left)
   .optional(9, 'report', report, (batch) => batch.report)
   .buildWith(
     {
@@ -286,7 +295,7 @@ export const pullBatch: Codec<WithFleetNews<PullBatch<KvOperation>>> = structOf<
       startsDigest: optional(23, time),
       recovered: optional(24, list(recoveredRuns)),
       restrictions: optional(25, packedWrites),
-      stranded: optional(26, time),
+      stranded: optional(26, estimate),
       hasInspections: optional(27, bool),
       target: optional(28, versionVector),
       reachesTarget: optional(29, bool),

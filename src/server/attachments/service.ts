@@ -77,7 +77,7 @@ export class AttachmentService {
       ...parts,
       keys: this.#keys,
       conflicts: () => driver.retainedConflicts().flatMap((conflict) => nameIn(conflict) ?? []),
-      isCurrent: () => !driver.observe().isBehind,
+      isCurrent: () => !driver.observe().isCatchingUp,
       onFound: (name) => this.#replicator.want(name),
       signal: this.#closing.signal,
     });

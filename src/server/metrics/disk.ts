@@ -1,4 +1,4 @@
-import { constants } from 'node:fs';
+import { constants, statfsSync } from 'node:fs';
 import { access, readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.js';
@@ -44,6 +44,22 @@ export function diskFault({ free, refusal }: DiskSpace): string | null {
   if (refusal !== null) return `its data directory is not writable: ${refusal}`;
   if (free >= FREE_BYTES_MIN) return null;
   return `its disk is full: ${Math.floor(free / 2 ** 20)} MiB are free, and it needs ${FREE_BYTES_MIN / 2 ** 20}`;
+}
+
+/**
+ * Describes why the disk cannot spare this many bytes of a snapshot; null if it can. Clients keep twice the space that the log
+ * needs, or a quarter of a small disk. The log and the table each store the bytes.
+ */
+export function lacksRoom(dataDir: string, bytes: number): string | null {
+  try {
+    const { bavail, blocks, bsize } = statfsSync(dataDir);
+    const needed = Math.min(2 * FREE_BYTES_MIN, (blocks * bsize) / 4) + 2 * bytes;
+    if (bavail * bsize >= needed) return null;
+    return `${Math.floor((bavail * bsize) / 2 ** 20)} MiB of the disk are free, and it needs ${Math.ceil(needed / 2 ** 20)}`;
+  } catch {
+    // The flush reports what is wrong with the directory.
+    return null;
+  }
 }
 
 /** The space used by the files in a directory. Files, or the directory itself, may be removed meanwhile. */

@@ -219,7 +219,18 @@ export const METRICS: readonly MetricKind[] = [
   peerGauge('barista_peer_sync_age_seconds', "Time since the replica last had all of the peer's writes", (peer) =>
     inSeconds(peer.currentAgoMs),
   ),
-  peerGauge('barista_peer_left_writes', 'Writes remaining in the current pull from the peer', ({ left }) => left),
+  peerGauge('barista_peer_left_writes', 'Writes of the peer that are yet to arrive', ({ backlog }) => backlog.left),
+  peerGauge(
+    'barista_peer_hidden_writes',
+    'Writes from the peer that are stored, but hidden',
+    (it) => it.backlog.hidden,
+  ),
+  peerGauge('barista_peer_arrival_timestamp_seconds', 'When a write last arrived from the peer', ({ backlog }) =>
+    inSeconds(backlog.arrivedAt),
+  ),
+  peerGauge('barista_peer_stalled_seconds', 'Time for which a connected peer has had writes, and none arrived', (it) =>
+    inSeconds(it.backlog.stalledMs),
+  ),
   peerGauge(
     'barista_peer_clock_ahead_seconds',
     'How far a timestamp of the peer that exceeds the drift limit is in the future',

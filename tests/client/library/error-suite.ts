@@ -9,7 +9,7 @@ import type { Route } from '../../../src/client/session/route.js';
 import { encodeToken } from '../../../src/client/session/token.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { HYBRID_TICKS_PER_MS } from '../../../src/kv/core/time/clock.js';
-import { ReplicaConnection } from '../../../src/rpc/client.js';
+import type { ReplicaConnection } from '../../../src/rpc/client.js';
 import { binary, type CallOptions, type OpenOptions, openReplica, type Session } from '../../../src/server/library.js';
 import { hasTool } from '../../support/tools.js';
 import { limitFiles, whyNoFileLimit } from '../../system/chaos/disks.js';
@@ -132,7 +132,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
     });
   });
 
-  test('a replica that has merged part of a snapshot serves only single keys, and a stopped import can be resumed', async () => {
+  test('a new replica that has part of a snapshot does not answer as if it were empty, and a stopped import can be resumed', async () => {
     const bundle = join(world.folder, 'folded.bundle');
     await exportFolded(bundle);
     const importFirstPart = async (connection: ReplicaConnection): Promise<void> => {
@@ -153,16 +153,6 @@ export function runErrorSuite(make: () => LibraryWorld): void {
         code: 'ERR_ABORTED',
       });
     };
-    // The first two runs hold the part in memory, and keep serving. The third merges it.
-    for (let run = 0; run < 2; run++) {
-      const dataDir = join(world.folder, 'behind');
-      await using replica = await openReplica({ id: 'behind', dataDir, listen: 0, retryWindowMs: 0 });
-      const connection = new ReplicaConnection({ address: replica.address });
-      await importFirstPart(connection);
-      await eventually('it holds the first part', async () => /are hidden/.test(`${(await replica.status()).notices}`));
-      connection.close();
-      expect(await replica.session().getMany(['folded/0'])).toMatchObject({ kind: 'found', values: new Map() });
-    }
     const behind = await world.start('behind', { retryWindowMs: 0 });
     await importFirstPart(world.admin(behind));
     const session = behind.sessions.session();
@@ -172,7 +162,8 @@ export function runErrorSuite(make: () => LibraryWorld): void {
         ({ code }) => code,
       )) === 'ERR_BEHIND';
     await eventually('it has taken the first part', isBehind);
-    expect(await session.get('folded/0')).toMatchObject({ kind: 'found' });
+    expect(await errorOf(session.get('folded/0', { timeoutMs: 250 }))).toMatchObject({ code: 'ERR_BEHIND' });
+    await session.merge('folded/0', '{"seen":true}');
     await behind.sessions.importBundle(bundle, { timeoutMs: 20_000 });
     const read = await session.getMany(['folded/0', 'folded/1', 'folded/2']);
     expect(read.kind === 'found' && read.values.size).toBe(3);

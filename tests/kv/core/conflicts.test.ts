@@ -164,6 +164,7 @@ describe('a conflict', () => {
 
   test('is reported only among claimed writes', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
+    pull(a, b);
     b.accept(put('ana', 1, 'k', '1'), 0);
     b.accept(put('ben', 1, 'k', '2'), 0);
     b.accept(put('ben', 2, 'l', '2'), 0);

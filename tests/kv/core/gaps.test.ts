@@ -104,7 +104,7 @@ describe('a snapshot transfer that is interrupted', () => {
     b.retire(office);
     sites.run([b, fresh], DAY);
     for (const site of [b, fresh]) expect([site.get('cellar'), site.get('shelf')]).toEqual(['100', '100']);
-    expect([fresh.conflicts, fresh.storage.loadState().compaction.staged]).toEqual([['cellar inapplicable 70'], []]);
+    expect([fresh.conflicts, fresh.storage.loadState().compaction.snapshots]).toEqual([['cellar inapplicable 70'], []]);
   });
 
   test('shows no half of a batch that deletes', () => {

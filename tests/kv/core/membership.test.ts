@@ -193,7 +193,7 @@ describe('a member that is retired', () => {
     const request = late.replica.nextPull(one.replica.id, LIMITS);
     late.replica.integrate(one.replica.id, request, serve(one.replica, request, LATER), LATER);
     late.replica.interrupted(one.replica.id);
-    expect([late.replica.status.base > 0, late.replica.seen().get(one.replica.origin)]).toEqual([true, 0]);
+    expect([late.replica.status.staged.length, late.replica.seen().get(one.replica.origin)]).toEqual([1, 0]);
     late.replica.accept(put('y', 1, 'l', 'w'), LATER);
     expect(late.replica.retire(one.replica.id)).toBeNull();
     meetUp([one, late], LATER);

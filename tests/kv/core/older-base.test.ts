@@ -24,16 +24,18 @@ test('an older snapshot does not replace a newer one during a transfer', () => {
   };
   step(ahead, 100);
   step(ahead, 2);
-  expect(late.status.base).toBe(ahead.status.base);
+  expect(late.status.staged).toMatchObject([{ from: ahead.origin, count: 12 }]);
   late.interrupted(ahead.id);
   // Both are asked to resume the interrupted transfer. The one that is behind cannot, and sends its own snapshot.
   const request = late.nextPull(ahead.id, LIMITS);
   const rest = serve(ahead, request);
   expect(rest.more).toBe(false);
   step(behind, 100);
-  expect(late.status.base).toBe(ahead.status.base);
+  late.interrupted(behind.id);
+  expect(late.status.staged).toMatchObject([{ from: ahead.origin, count: 12 }, { from: behind.origin }]);
   late.integrate(ahead.id, request, rest, 0);
   for (let steps = 0; step(ahead, 100); steps++) expect(steps).toBeLessThan(10);
   expect(late.seen().dominates(ahead.seen())).toBe(true);
+  expect([late.status.base, late.status.staged]).toEqual([ahead.status.base, []]);
   expect(store(late)).toEqual(store(ahead));
 });

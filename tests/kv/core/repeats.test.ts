@@ -45,7 +45,7 @@ describe('a duplicate of a write that is compacted elsewhere', () => {
     expect(end()).toEqual(a.read({ key: 'k', needs: null }, 0));
   });
 
-  test('is not accepted from a peer that has yet to compact the original', () => {
+  test('counts once if it comes from a peer that has yet to compact the original, while that is staged', () => {
     for (let more = true; more; ) {
       const request = newcomer.nextPull(a.id, LIMITS);
       const batch = serve(a, request);
@@ -54,12 +54,10 @@ describe('a duplicate of a write that is compacted elsewhere', () => {
       more = outcome.kind === 'integrated' && outcome.more;
     }
     newcomer.interrupted(a.id);
-    expect(newcomer.status.base).toBe(a.status.base);
-    const request = newcomer.nextPull(b.id, LIMITS);
-    expect(newcomer.integrate(b.id, request, serve(b, request), 0)).toMatchObject({ more: false });
-    expect(log(newcomer)).not.toContain('150@b#1 k');
+    expect(newcomer.status.staged).toHaveLength(1);
+    pull(newcomer, b);
     pull(newcomer, a);
-    expect(log(newcomer)).toEqual(log(a));
+    expect(newcomer.read({ key: 'k', needs: null }, 0)).toEqual(a.read({ key: 'k', needs: null }, 0));
     expect(end()).toEqual(a.read({ key: 'k', needs: null }, 0));
   });
 });

@@ -178,7 +178,8 @@ describe('anti-entropy', () => {
     const [a, b] = [replicaOf('a'), replicaOf('b')];
     for (let i = 1; i <= 10; i++) a.accept(put('x', i, `k${i}`, 'x'.repeat(1_000)), 0);
     expect(pull(b, a, { writesMax: 3, bytesMax: 1_000_000 })).toBe(4);
-    expect(pull(replicaOf('c'), a, { writesMax: 100, bytesMax: 2_500 })).toBe(5);
+    // Two writes fit in a batch, and the milestones after 5 and 10 writes each end one.
+    expect(pull(replicaOf('c'), a, { writesMax: 100, bytesMax: 2_500 })).toBe(6);
     expect(pull(replicaOf('d'), a, { writesMax: 100, bytesMax: 1 })).toBe(10);
   });
 

@@ -173,7 +173,8 @@ export function exchange(replicas: readonly KvReplica[], now = 0, rounds = 4): v
 
 /** Compacts as far as possible. */
 export function fold(replica: KvReplica, now = 0): void {
-  while (replica.compact(now));
+  do while (replica.install(now));
+  while (replica.compact(now) || replica.status.isInstalling);
 }
 
 /** All replicas sync with each other, and compact all they can. */

@@ -160,9 +160,9 @@ test('a replica that received a snapshot continues if the equally compacted memb
   const request = c.replica.nextPull(a.replica.id, LIMITS);
   c.replica.integrate(a.replica.id, request, serve(a.replica, request, now), now);
   c.replica.interrupted(a.replica.id);
-  expect([c.replica.status.base > b.replica.status.base, c.replica.status.isJoining]).toEqual([true, true]);
+  expect([a.replica.status.base > b.replica.status.base, c.replica.status.staged.length]).toEqual([true, 1]);
   pull(c.replica, b.replica, LIMITS, now);
-  expect(c.replica.status.isJoining).toBe(false);
+  expect([c.replica.status.isJoining, c.replica.status.staged]).toEqual([false, []]);
   pull(b.replica, c.replica, LIMITS, now);
   for (const { replica } of [b, c]) expect(store(replica)).toEqual(['k=2', 'l=v']);
 });
@@ -187,9 +187,9 @@ test('increments count once if they come in a page of one peer, and then in the 
   const request = late.replica.nextPull(a.replica.id, { ...LIMITS, writesMax: 1 });
   late.replica.integrate(a.replica.id, request, serve(a.replica, request, now), now);
   late.replica.interrupted(a.replica.id);
-  expect([get(late.replica, 'k'), late.replica.status.isBehind, b.replica.status.base]).toEqual(['3', true, 0]);
+  expect([get(late.replica, 'k'), late.replica.status.staged.length, b.replica.status.base]).toEqual(['1', 1, 0]);
   pull(late.replica, b.replica, LIMITS, now);
-  expect(late.replica.status.isBehind).toBe(false);
+  expect([late.replica.status.isCatchingUp, late.replica.status.staged]).toEqual([false, []]);
   pull(b.replica, late.replica, LIMITS, now);
   for (const { replica } of [b, late]) expect(store(replica)).toEqual(['k=3', 'l=1']);
 });

@@ -168,7 +168,7 @@ describe('a replica that lacks the snapshot', () => {
     });
   }
 
-  test('restarts with a peer that has compacted more, and ends with that snapshot', () => {
+  test('continues with a peer that has compacted more, fetches the newer bases again, and ends with that snapshot', () => {
     exchange([a, b]);
     fold(b);
     step(late.replica, a, 3);
@@ -176,7 +176,8 @@ describe('a replica that lacks the snapshot', () => {
     expect(b.status.logSize).toBe(0);
     a.accept(put('z', 1, 'tail', 'v'), 0);
     pull(b, a);
-    expect(takeRest(late.replica, b, 3)).toEqual([...KEYS, 't0', 't1', 't2', 't3', 'tail']);
+    const newer = ['t0', 't1', 't2', 't3'];
+    expect(takeRest(late.replica, b, 3)).toEqual([...KEYS.slice(3), ...newer, ...newer, 'tail']);
     expect([store(late.replica), late.replica.status.base, log(late.replica)]).toEqual([
       store(b),
       b.status.base,
@@ -254,12 +255,12 @@ describe('a snapshot page is refused', () => {
   test.each(batches)('%s', (_what, change) => {
     const outcome = late.integrate(a.id, request, { ...batch, ...change }, 0);
     expect(outcome).toMatchObject({ kind: 'refused', code: 'ERR_PROTOCOL' });
-    expect([store(late), late.status.base, late.status.logSize]).toEqual([[], 0, 0]);
+    expect([store(late), late.status.staged, late.status.logSize]).toEqual([[], [], 0]);
   });
 
   test('only if it is invalid: the unmodified page is accepted', () => {
     expect(late.integrate(a.id, request, batch, 0)).toMatchObject({ kind: 'integrated', more: true });
-    expect(store(late)).toEqual(['k0=v', 'k1=v', 'k2=v']);
+    expect(late.status.staged).toMatchObject([{ count: 3 }]);
   });
 });
 

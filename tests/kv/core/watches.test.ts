@@ -240,7 +240,7 @@ describe('a watch of compacted data', () => {
     const begun = now(c);
     const request = c.nextPull(a.id, { ...LIMITS, writesMax: 2 });
     c.integrate(a.id, request, serve(a, request), 0);
-    expect(c.status.isBehind).toBe(true);
+    expect(c.status.isCatchingUp).toBe(true);
     expect(ask(c, on(begun))).toMatchObject({ changes: [], cursor: begun, more: false });
     pull(c, a);
     expect(drain(c, begun, 'k/').told).toEqual(['k/1=1', 'k/2=2', 'k/3=3', 'k/4=4', 'k/5=5']);

@@ -258,7 +258,6 @@ for (const folded of [false, true]) {
         const { done = 0, perSecond = 0 } = link?.progress ?? {};
         expect(done).toBeGreaterThan(last);
         expect(done).toBeLessThan(COUNT);
-        expect(done % BATCH).toBe(0);
         // A batch takes 2 to 6 milliseconds per round trip; up to four are in flight.
         expect(perSecond).toBeGreaterThan((BATCH * 1_000) / 12);
         expect(perSecond).toBeLessThan((4 * BATCH * 1_000) / 1);
@@ -274,26 +273,22 @@ for (const folded of [false, true]) {
 
     test('resumes when the replica keeps restarting midway', () => {
       const storage = new MemoryStorage<KvOperation>(kvOperationCodec);
-      // These two runs hold the pages in memory.
-      for (let run = 0; run < 2; run++) {
-        const late = start(storage);
-        stabilize(late, 40);
-        late.host.end();
-      }
       const pulls = world.calls('pull');
-      for (const restarts of [1, 2, 3]) {
+      let stored = 0;
+      for (let restarts = 0; restarts < 3; restarts++) {
         const late = start(storage);
         stabilize(late, 40);
         late.host.end();
-        expect(storage.keyCount).toBeGreaterThan(restarts * 3 * BATCH);
+        // The storage has an entry for each key that was logged, or for each page that was staged.
+        expect(storage.keyCount).toBeGreaterThan(stored + (folded ? 3 : 3 * BATCH));
         expect(storage.keyCount).toBeLessThan(COUNT);
+        stored = storage.keyCount;
       }
       const late = start(storage);
       stabilize(late);
       stabilize(late);
       expect(world.status(late).seen.dominates(world.status(a).seen)).toBe(true);
-      // One entry has the starts of the origin.
-      expect(storage.keyCount).toBe(COUNT + 1);
+      for (let i = 0; i < COUNT; i++) expect(world.has(late, `k${i}`)).toBe(true);
       // Each restart may lose one unflushed batch and up to four prefetched ones. The tail after the snapshot costs one
       // more, and so does learning that nothing is new.
       expect(world.calls('pull') - pulls).toBeLessThanOrEqual(COUNT / BATCH + 5 * 3 + 3);

@@ -127,9 +127,13 @@ test('a replica with a part of a snapshot names the source, until that is retire
   const joiner = new Site(sites, 'n');
   joiner.pullSome(a, 1);
   const world = new World();
-  const n = world.start('n', {}, joiner.replica.terms, null, joiner.storage);
-  expect(world.status(n).notices).toEqual([expect.stringMatching(/snapshot from replica a\. .*`barista retire a`/)]);
+  const n = world.start('n', { compactMs: 10_000 }, joiner.replica.terms, null, joiner.storage);
+  expect(world.status(n)).toMatchObject({
+    noticeCodes: ['catching-up', 'snapshot'],
+    notices: [expect.stringContaining('`barista retire a`'), expect.stringContaining('snapshot from replica a.')],
+  });
   expect(world.answer((done) => n.line.retire({ id: a.replica.id }, 1_000, done))).toMatchObject({ ok: true });
+  world.sleep(60_000);
   expect(world.status(n).notices).toEqual([expect.stringContaining('shows writes of a that it does not pass on')]);
 });
 

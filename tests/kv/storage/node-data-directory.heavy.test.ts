@@ -189,7 +189,7 @@ describe('a data directory', () => {
     expect(lives).toEqual([1_000, 2_000, 2_001, 2_002, 3_000]);
   });
 
-  test.each([2, 3, 4, 5])(
+  test.each([2, 3, 4, 5, 6])(
     'of format %i opens under its incarnation, and is marked so that earlier versions refuse it',
     async (format) => {
       const incarnation = await visit();
@@ -198,19 +198,19 @@ describe('a data directory', () => {
       data.beginRun(1);
       await close(data);
       expect(data.incarnation).toBe(incarnation);
-      expect(JSON.parse(readFileSync(join(path, 'replica.json'), 'utf8'))).toMatchObject({ format: 6 });
+      expect(JSON.parse(readFileSync(join(path, 'replica.json'), 'utf8'))).toMatchObject({ format: 7 });
     },
   );
 
   test('of another version says which', async () => {
     await visit();
     editIdentity((stored) => ({ ...stored, format: 1 }));
-    expect(() => open()).toThrow(refusal('ERR_CORRUPT', /replica\.json has format 1, but this version reads 6$/));
+    expect(() => open()).toThrow(refusal('ERR_CORRUPT', /replica\.json has format 1, but this version reads 7$/));
   });
 
   test('of a later version is not taken for damage', async () => {
     await visit();
-    editIdentity((stored) => ({ ...stored, format: 7 }));
+    editIdentity((stored) => ({ ...stored, format: 8 }));
     expect(() => open()).toThrow(expect.objectContaining({ advice: expect.stringMatching(/^A later version/) }));
   });
 

@@ -1,6 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
-import { HeldTransfers } from '../../../src/kv/core/anti-entropy/held-transfers.js';
+import { IncomingSnapshot } from '../../../src/kv/core/anti-entropy/incoming-snapshot.js';
+import { LostSenders } from '../../../src/kv/core/anti-entropy/lost-senders.js';
 import { WriteLog } from '../../../src/kv/core/log/write-log.js';
 import { checkHistory } from '../../../src/lab/check/check.js';
 import { generatePlan } from '../../../src/lab/sim/generate.js';
@@ -67,7 +68,7 @@ describe('with transfers that are cut midway, and stay cut', () => {
 
   test.each([
     ['never', 'reads-beside-hidden-writes'],
-    ['20000', 'reads-beside-held-pages'],
+    ['20000', 'reads-beside-staged-pages'],
   ])('a replica serves its own sessions (horizon %s)', (horizon, situation) => {
     const { faults, checked, violations, operations } = play(horizon);
     expect([faults['cut-transfer'], operations.missing, violations]).toEqual([1, 0, []]);
@@ -80,7 +81,8 @@ describe('with transfers that are cut midway, and stay cut', () => {
   });
 
   test('a snapshot that is merged in part is a violation', () => {
-    vi.spyOn(HeldTransfers.prototype, 'mayHold').mockReturnValue(false);
+    vi.spyOn(LostSenders.prototype, 'isLost').mockReturnValue(true);
+    vi.spyOn(IncomingSnapshot.prototype, 'endWait').mockReturnValue(undefined);
     expect(play('20000').violations.map(({ check }) => check)).toContain(
       'unavailable-during-a-snapshot-transfer-office',
     );

@@ -160,6 +160,7 @@ import RetireRequest = ttypes.RetireRequest
 import RecordBackupRequest = ttypes.RecordBackupRequest
 import Drift = ttypes.Drift
 import Progress = ttypes.Progress
+import Backlog = ttypes.Backlog
 import LinkStatus = ttypes.LinkStatus
 import Grants = ttypes.Grants
 import PeerClock = ttypes.PeerClock

@@ -17,6 +17,7 @@ import {
   LIMITS,
   NOTHING_HEARD,
   openOver,
+  pull,
   tryPull,
 } from '../../kv/core/replicas.js';
 
@@ -93,6 +94,9 @@ export class World {
     this.#terms = { history, clock: 'hybrid', retryWindowMs: RETRY_WINDOW_MS };
     this.#homes = ['a', 'b', 'c'].map((id) => homeOf(id, this.#terms));
     introduce(this.#replicas);
+    // A replica lists no conflicts during its first sync.
+    for (const to of this.#replicas)
+      for (const from of this.#replicas) if (to !== from) pull(to, from, LIMITS, this.#now);
   }
 
   get #replicas() {

@@ -42,3 +42,9 @@ const STORIES = JSON.parse(readFileSync(new URL('operator-stories.json', import.
 test.each(STORIES.map((story) => [story.name, story]))('operators: %s', (_, story) => {
   expect(playStory({ ...story, steps: story.steps.split(', ') })).toBeNull();
 });
+
+test('a put that was overwritten knowingly during a snapshot transfer is not listed', () => {
+  const steps =
+    '19 write 2 puts-1 put 2 new, 7 pull 0 2 3, 43 pull 1 2 3, 1 write 0 puts-1 put 1 new, 1986 pull 1 2, 12 compact 0 3, 39 pull 2 0 1, 48 write 2 puts-1 put 1 app, 17 pull 1 2 3, 39 compact 1 5';
+  expect(playStory({ world: 'away', keys: ['puts-1'], sides: [0, 0, 0], hub: 1, steps: steps.split(', ') })).toBeNull();
+});

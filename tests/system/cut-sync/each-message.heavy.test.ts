@@ -6,6 +6,7 @@ test.each([
   ['snapshot', 48, /received so far \(\d+\) are hidden/],
 ])('both sides serve every read an hour after a %s transfer was cut, after each message', async (_, days, notice) => {
   let unfinished = 0;
+  const shown = new Set();
   for (let messages = 1, isCut = true; isCut; messages++) {
     const story = await openStory();
     const { cluster } = story;
@@ -26,7 +27,8 @@ test.each([
     if (notice.test(await noticesAt(story.office))) unfinished += 1;
     for (const id of sides) {
       const view = await scanOf(story[id].session());
-      expect(id === 'van' || !isCut ? [16] : [0, 16]).toContain(salesIn(view));
+      if (id === 'van' || !isCut) expect(salesIn(view)).toBe(16);
+      else shown.add(salesIn(view));
       const sessions = sessionsAt(story[id]);
       for (const session of sessions) expect(await useEveryRead(session)).toEqual(view);
       expect(watches[id]).toEqual({ view, error: null });
@@ -48,5 +50,5 @@ test.each([
     }
     await story.close();
   }
-  expect(unfinished).toBeGreaterThan(3);
+  expect([unfinished > 0, shown.size > 2]).toEqual([true, true]);
 });

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { CORE_LIMITS, TRANSFER_LIMITS } from '../../../src/kv/core/model/limits.js';
+import { CORE_LIMITS } from '../../../src/kv/core/model/limits.js';
 import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { HOUR_MS, noticesAt, openStory, STOCK, salesIn, scanOf, sessionsAt, useEveryRead, watched } from './story.js';
 
@@ -14,6 +14,9 @@ function withLimits(limits, changes) {
   Object.assign(limits, changes);
   onTestFinished(() => void Object.assign(limits, before));
 }
+
+/** Makes the van's log one step, so that all that a visit delivers stays hidden. */
+const withoutMilestones = () => withLimits(CORE_LIMITS, { milestoneBytes: 2 ** 30 });
 
 /** The van is away for so many days. Its first write is `shop/a-sign`, which is also the first key of a snapshot. */
 async function away(days, sales = 40) {
@@ -30,6 +33,7 @@ describe.each([
   ['snapshot', 48],
 ])('a transfer by %s', (_, days) => {
   test('lists a put over a hidden write as a conflict', async () => {
+    withoutMilestones();
     const { cluster, office, depot, van, visit } = await away(days);
     await visit(SHORT);
     const shop = office.session().collection('shop/');
@@ -46,6 +50,7 @@ describe.each([
   });
 
   test('keeps the order of an open watch, and serves a cursor from another replica once it is whole', async () => {
+    withoutMilestones();
     const { cluster, office, van, visit } = await away(days);
     const atVan = van.session().watch('shop/last');
     await atVan.begun();
@@ -85,7 +90,7 @@ describe.each([
     for (let visits = 0; visits < 40 && (await story.visit(SHORT)); visits++) {
       await story.cluster.advance(1_000);
       story.office = await story.cluster.restart(story.office);
-      if ((await noticesAt(story.office)) === '' && visits > 2) break;
+      if (salesIn(await scanOf(story.office.session())) === 40) break;
     }
     expect(salesIn(await scanOf(story.office.session()))).toBe(40);
   });
@@ -168,6 +173,7 @@ test('open watches get the keys of another cluster when the two are linked', asy
 });
 
 test('a conflict of a retired van can be restored, and its session continues', async () => {
+  withoutMilestones();
   const { cluster, office, van, visit } = await away(1);
   await visit(SHORT);
   const [, session] = sessionsAt(office);
@@ -180,6 +186,7 @@ test('a conflict of a retired van can be restored, and its session continues', a
 });
 
 test('a busy counter is exact beside hidden increments, and includes them once they are claimed', async () => {
+  withoutMilestones();
   const { cluster, office, depot, visit } = await away(1);
   await visit(SHORT);
   const [here, there] = [office, depot].map((replica) => replica.session().counters('shop/'));
@@ -193,25 +200,15 @@ test('a busy counter is exact beside hidden increments, and includes them once t
   expect(await here.get('beans')).toBe(STOCK + 4_000);
 });
 
-test('a new replica serves its own session while its first snapshot is cut, and says that it is catching up', async () => {
-  const story = await away(48);
-  await story.depot.close();
-  story.office = await story.cluster.restart(story.office, { erase: true });
-  await story.visit(SHORT);
-  await story.cluster.advance(HOUR_MS);
-  expect(await noticesAt(story.office)).toMatch(/is catching up/);
-  for (const session of sessionsAt(story.office)) expect(await useEveryRead(session)).toEqual({});
-});
-
 test('no read is refused between the steps that apply a large snapshot', async () => {
-  withLimits(CORE_LIMITS, { heldStepBytes: 1 });
+  withLimits(CORE_LIMITS, { installBytes: 1 });
   const { cluster, office } = await away(48);
   const session = office.session({ onMissing: 'report' });
   const reads = [];
-  const { integrate } = Replica.prototype;
-  const spy = vi.spyOn(Replica.prototype, 'integrate').mockImplementation(function (...step) {
-    const outcome = integrate.apply(this, step);
-    if (this.status.isApplying('van'))
+  const { install } = Replica.prototype;
+  const spy = vi.spyOn(Replica.prototype, 'install').mockImplementation(function (...step) {
+    const outcome = install.apply(this, step);
+    if (this.id === 'office' && outcome)
       reads.push(
         Promise.resolve()
           .then(() => session.get('shop/a-sign'))
@@ -224,20 +221,4 @@ test('no read is refused between the steps that apply a large snapshot', async (
   await cluster.converge();
   expect(reads.length).toBeGreaterThan(2);
   expect((await Promise.all(reads)).map(salesIn)).toEqual(reads.map(() => 40));
-});
-
-test('a snapshot beyond the limit is merged as it arrives, the status says what is refused, and a watch gets it', async () => {
-  withLimits(TRANSFER_LIMITS, { heldBytesMax: 5_000 });
-  const { cluster, office, visit } = await away(48);
-  const open = watched(office);
-  await cluster.advance(1_000);
-  await visit(SHORT);
-  await cluster.advance(1_000);
-  expect(await noticesAt(office)).toMatch(/refuses devices and queries.* from replica van/);
-  cluster.heal();
-  await cluster.converge();
-  await cluster.advance(1_000);
-  expect(salesIn(open.view)).toBe(40);
-  expect(open).toEqual({ view: await scanOf(office.session()), error: null });
-  expect(await noticesAt(office)).toBe('');
 });

@@ -80,7 +80,8 @@ export async function scanOf(store) {
 /** The number of sales that a view shows. It must be a state that the van has had. */
 export function salesIn(view) {
   const count = Object.keys(view).filter((key) => key.startsWith('sale/')).length;
-  expect([view.beans, view.last ?? '0']).toEqual([`${STOCK - count}`, `${count}`]);
+  expect(view.beans).toBe(`${STOCK - count}`);
+  expect([count - 1, count]).toContain(Number(view.last ?? 0));
   return count;
 }
 

@@ -145,6 +145,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     17: i64(1),
     18: struct({ 1: text('k'), 2: i32(1) }),
     19: bool(false),
+    20: vector(entry('stranger', 0)),
     40: struct({ 1: i64(0), 2: i64(0), 3: list(WireType.struct, []) }),
   },
   news: {

@@ -26,12 +26,17 @@ interface Witness<Op> {
 /**
  * Removes from the bases in a page's range what the peer has deleted without keeping a tombstone. True if the bases or the log
  * had any such write. The peer may instead have pruned a put, whose replacement follows in its log. So this replica serves no
- * session until then, and the writes in its own log stay until it claims the snapshot.
+ * session until then, and the writes in its own log stay until it claims the snapshot. It has not missed the deletes that
+ * `known` covers, and a page for such a replica may omit keys.
  */
-export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage<Op>): boolean {
+export function dropForgotten<Op, Value>(
+  log: WriteLog<Op, Value>,
+  page: SnapshotPage<Op>,
+  known: VersionVector,
+): boolean {
   const { archive, rules, storage } = log;
   const { vector, forgotten = vector, after, upTo } = page;
-  if (log.seen.dominates(forgotten)) return false;
+  if (known.dominates(forgotten)) return false;
   const latest = forgotten.highestTime();
   const keys: string[] = [];
   for (const key of archive.keys(after ?? undefined)) {

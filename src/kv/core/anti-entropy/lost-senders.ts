@@ -1,52 +1,53 @@
 import { type Origin, replicaIdOf } from '../../../base/ids.js';
+import type { Retention } from '../compaction/retention.js';
 import type { Membership } from '../membership/membership.js';
+import type { AcceptClock } from '../time/clock.js';
+import type { Transfers } from './transfers.js';
 
-/** How long the members have to complete the transfer of a retired sender, unless all have reported by then. */
-const RETIRED_WAIT_MS = 30_000;
+/** How long the members have to complete the transfer of a sender that has ended, unless all have reported by then. */
+const ENDED_WAIT_MS = 30_000;
 
 interface LostSendersParts {
   readonly members: Membership;
-  /** True if every member has reported under the current view. */
-  readonly haveAllReported: () => boolean;
-  readonly uptime: () => number;
+  readonly clock: AcceptClock;
+  readonly retention: Retention;
+  readonly transfers: Transfers;
 }
 
-/** Decides when the rest of an interrupted transfer can no longer be expected, because its sender has ended. */
+/** Decides when the rest of an interrupted transfer can no longer be expected. */
 export class LostSenders {
   readonly #parts: LostSendersParts;
-  /** For each origin, the peer that last sent its writes without completing the transfer. It is not stored. */
-  readonly #senders = new Map<Origin, Origin>();
-  /** The uptime at which each retired sender was first asked about. */
-  readonly #retiredAt = new Map<Origin, number>();
+  /** The uptime at which each ended sender was first asked about. */
+  readonly #endedAt = new Map<Origin, number>();
 
   constructor(parts: LostSendersParts) {
     this.#parts = parts;
   }
 
-  /** Records that a batch with writes of `origin` came from `sender`. */
-  received(origin: Origin, sender: Origin): void {
-    this.#senders.set(origin, sender);
+  /** True if the sender was retired or replaced, or the horizon has passed since its last batch arrived at this uptime. */
+  isLost(sender: Origin, arrivedAt: number): boolean {
+    const { members, clock, retention } = this.#parts;
+    if (retention.uptime - arrivedAt >= (retention.horizon.ms ?? Number.POSITIVE_INFINITY)) return true;
+    return this.#hasLongEnded(sender) || (members.hasEnded(sender) && members.stable(clock.latest) > 0);
   }
 
-  isLost(sender: Origin): boolean {
-    const { members, haveAllReported } = this.#parts;
-    return (members.hasEnded(sender) && haveAllReported()) || this.#isLongRetired(sender);
-  }
-
-  /** True if the origin, or the peer that relayed its writes, has been retired for a while. */
-  isRetiredSourceOf(origin: Origin): boolean {
-    return this.#isLongRetired(origin) || this.#isLongRetired(this.#senders.get(origin) ?? origin);
+  /** True if all peers that have sent the hidden writes of this origin have ended, or the origin is gone for good. */
+  hasLostSources(origin: Origin): boolean {
+    const { members, transfers } = this.#parts;
+    if (!members.hasMember(replicaIdOf(origin)) && this.#hasLongEnded(origin)) return true;
+    const senders = transfers.unfinished.filter(({ received }) => received.has(origin)).map(({ from }) => from);
+    return (senders.length > 0 ? senders : [origin]).every((sender) => this.#hasLongEnded(sender));
   }
 
   /**
    * An absent member may have the rest of the transfer, but the received writes would stay hidden for as long as it is away.
-   * A retired replica that has returned completes the transfer itself.
+   * A successor that still has the data continues the transfer, and is its sender from then on.
    */
-  #isLongRetired(sender: Origin): boolean {
-    const { members, uptime } = this.#parts;
-    if (!members.isRetired(sender) || members.hasMember(replicaIdOf(sender))) return false;
-    const since = this.#retiredAt.get(sender) ?? uptime();
-    this.#retiredAt.set(sender, since);
-    return uptime() - since >= RETIRED_WAIT_MS;
+  #hasLongEnded(sender: Origin): boolean {
+    const { members, retention } = this.#parts;
+    if (!members.hasEnded(sender)) return false;
+    const since = this.#endedAt.get(sender) ?? retention.uptime;
+    this.#endedAt.set(sender, since);
+    return retention.uptime - since >= ENDED_WAIT_MS;
   }
 }

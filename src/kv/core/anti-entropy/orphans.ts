@@ -27,8 +27,18 @@ interface OrphansParts<Op, Value> {
   readonly save: () => void;
 }
 
+/** The accept times that are stable and overdue, and the origins of a staged transfer that was just abandoned. */
+export interface Abandonment {
+  readonly stable: number;
+  readonly overdue: number;
+  readonly origins?: VersionVector;
+}
+
 /** Claims the writes of interrupted transfers that no peer will complete. */
-export function claimOrphans<Op, Value>(parts: OrphansParts<Op, Value>, stable: number, overdue: number): void {
+export function claimOrphans<Op, Value>(
+  parts: OrphansParts<Op, Value>,
+  { stable, overdue, origins }: Abandonment,
+): void {
   const { self, log, members, transfers, retention, gaps, incoming, senders, save } = parts;
   // The snapshot of that transfer may still lack earlier writes.
   if (incoming.awaited !== null) return;
@@ -40,12 +50,12 @@ export function claimOrphans<Op, Value>(parts: OrphansParts<Op, Value>, stable: 
     const first = log.first(origin, claimed)?.acceptTime ?? inSnapshot;
     if (first <= claimed || origin === self) continue;
     // Every member attests a later time without these writes, or has reported since their origin ended.
-    const isAbandoned = first <= stable || (stable > 0 && members.hasEnded(origin));
-    if (!isAbandoned && !senders.isRetiredSourceOf(origin)) {
+    const isAbandoned = first <= stable || (stable > 0 && members.hasEnded(origin)) || origins?.has(origin);
+    if (!isAbandoned && !senders.hasLostSources(origin)) {
       const hasArrivedWithinHorizon = first > overdue || log.first(origin, overdue) !== undefined;
       if (hasArrivedWithinHorizon) continue;
     }
-    if (transfers.isDelivering(origin, log.seen)) continue;
+    if (transfers.isDelivering(origin)) continue;
     const writes = [...iterable(log.storage.run(origin, claimed, Number.POSITIVE_INFINITY))];
     orphans.raise(origin, Math.max(writes.at(-1)?.acceptTime ?? 0, inSnapshot));
     retention.arrived(first);
@@ -53,6 +63,7 @@ export function claimOrphans<Op, Value>(parts: OrphansParts<Op, Value>, stable: 
   if (orphans.size === 0) return;
   const before = log.seen.clone();
   incoming.claim(orphans);
+  transfers.dropClaimed();
   // The sender may have omitted writes in favour of those that never arrived. The whole history omits none.
   const { awaited } = log.timelines;
   if (awaited !== null && !log.options.isWhole) {

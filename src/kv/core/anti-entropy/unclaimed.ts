@@ -13,10 +13,19 @@ const SEARCHED_KEYS_MAX = 1_024;
  */
 export function unclaimedOf<Op, Value>(
   log: WriteLog<Op, Value>,
+  incoming: IncomingSnapshot<Op, Value>,
+): VersionVector | null {
+  const all = shownUnclaimedOf(log, incoming) ?? new VersionVector();
+  for (const origin of log.storage.origins()) all.raise(origin, lastOf(log, origin));
+  return log.seen.missing(all);
+}
+
+/** Like `unclaimedOf`, for the writes in merged pages alone. */
+export function shownUnclaimedOf<Op, Value>(
+  log: WriteLog<Op, Value>,
   { awaited, merged }: IncomingSnapshot<Op, Value>,
 ): VersionVector | null {
   const shown = new VersionVector().join(awaited?.vector).join(merged ?? undefined);
-  for (const origin of log.storage.origins()) shown.raise(origin, lastOf(log, origin));
   // A replica serves its bases, including these, only once it has compacted a write.
   if (awaited === null && log.baseTime > 0 && log.baseVector.highestTime() === 0) {
     let searched = 0;

@@ -52,8 +52,6 @@ interface CorrectionsParts<Op, Value> {
 /** What applying a correction needs from the transfers. */
 export interface CorrectedTransfers {
   readonly resolve: (fork: Fork) => void;
-  /** Discards the progress of snapshot transfers, whose pages have changed. */
-  readonly reset: () => void;
   /** Discards the progress of pulls, which may have received the dropped writes. */
   readonly resetPulls: () => void;
 }
@@ -148,7 +146,7 @@ export class Corrections<Op, Value> {
       const { origin, after, moved } = correction;
       this.#keepUnmoved(correction, transfers, now);
       const dropped = dropWrites(log, origin, Math.max(after, log.baseVector.get(origin)));
-      if (this.#restampBases(correction)) transfers.reset();
+      this.#restampBases(correction);
       if (dropped.length === 0 || moved === undefined) continue;
       const last = { origin: moved.origin, acceptTime: moved.runs.at(-1)?.upTo ?? 0 };
       this.#awaited = [...this.#awaited, { last, until: uptime() + COPIES_MS }];
@@ -221,15 +219,14 @@ export class Corrections<Op, Value> {
   }
 
   /** Gives the compacted writes that the correction has moved the stamps of their copies. False if there can be none. */
-  #restampBases(correction: Correction): boolean {
+  #restampBases(correction: Correction): void {
     const { log } = this.#parts;
     const { origin, least = 0, moved } = correction;
-    if (moved === undefined || !mayBeCompacted(correction, log.baseTime)) return false;
+    if (moved === undefined || !mayBeCompacted(correction, log.baseTime)) return;
     replaceBases(log, (base) => restampedBase(base, correction, log.rules));
     // Sessions that read these bases must not wait for copies that may never come.
     const last = Math.min(log.baseVector.get(origin), moved.runs.at(-1)?.last ?? 0);
     if (last > least) log.formerStamps.raise(moved.origin, correctedTime(correction, last));
-    return true;
   }
 }
 

@@ -77,17 +77,9 @@ export class Gaps {
     this.#gaps.set(origin, { origin, ...range, awaited: awaited.join(gap.awaited) });
   }
 
-  /** Takes over the gaps of a peer whose vector `theirs` is about to be claimed, and closes those that it fills. */
+  /** Takes over the gaps of a peer whose vector `theirs` is about to be claimed, and closes those that the claim fills. */
   claiming(seen: VersionVector, theirs: VersionVector, gaps: readonly Gap[], renamed: VersionVector): boolean {
-    // No vector covers a stamp again that was corrected or renamed, so a gap that awaited it would stay open for ever.
-    const delivered = theirs.join(renamed);
     let isChanged = false;
-    for (const { origin, awaited } of this.#gaps.values()) {
-      // The peer has sent every replacement, unless one of them is in a gap of its own.
-      const isFilled =
-        delivered.dominates(awaited) && !gaps.some((gap) => gap.origin === origin || awaited.has(gap.origin));
-      if (isFilled) isChanged = this.#gaps.delete(origin);
-    }
     for (const gap of gaps) {
       const after = Math.max(gap.after, seen.get(gap.origin));
       const upTo = Math.min(gap.upTo, theirs.get(gap.origin));
@@ -95,6 +87,15 @@ export class Gaps {
       this.add({ ...gap, after, upTo });
       isChanged = true;
     }
+
+    // No vector covers a stamp again that was corrected or renamed, so a gap that awaited it would stay open for ever.
+    const claimed = seen.join(theirs).join(renamed);
+    // A claimed write is here, or a later one that replaces it. So gaps that await only each other's writes are all filled.
+    const open = new Set(this.all.filter(({ awaited }) => !claimed.dominates(awaited)));
+    for (const { origin, after } of open) {
+      for (const gap of this.#gaps.values()) if (gap.awaited.get(origin) > after) open.add(gap);
+    }
+    for (const gap of this.all) if (!open.has(gap)) isChanged = this.#gaps.delete(gap.origin);
     return isChanged;
   }
 

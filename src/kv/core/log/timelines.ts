@@ -27,6 +27,8 @@ import type { TimelinesState } from '../ports/state.js';
 
 /** The most starts in one batch. */
 const SENT_MAX = 65_536;
+/** The most starts of one origin in each further batch of a transfer. */
+const REPEATED_MAX = 4;
 
 const NONE: readonly Start[] = [];
 
@@ -194,10 +196,12 @@ export class Timelines<Op> {
       const own = this.#seen.get(origin);
       const theirs = seen.get(origin);
       if (own === 0 || (own === theirs && !isWhole)) continue;
-      // A transfer that has begun has delivered the earlier starts.
-      const known = store === null ? Math.max(theirs, resume?.target.get(origin) ?? 0) : own;
+      const known = Math.max(theirs, resume?.target.get(origin) ?? 0);
       const end = indexAt(starts, own) + 1;
-      const from = isWhole ? 0 : Math.max(0, indexAt(starts, Math.min(own, known)));
+      // A transfer that has begun has delivered the earlier starts. If it has not, its requester asks for all.
+      const hasBegun = store !== null || (resume?.target.size ?? 0) > 0;
+      const first = Math.max(indexAt(starts, Math.min(own, known)), hasBegun ? end - REPEATED_MAX : 0);
+      const from = isWhole ? 0 : Math.max(0, first);
       excerpts.push({ origin, starts: starts.slice(Math.max(from, end - each), end), isWhole: from === 0 });
     }
     return excerpts;

@@ -311,3 +311,13 @@ export function parseVector(text: string): VersionVector {
   }
   return vector;
 }
+
+/** For `JSON.stringify`. In stored JSON, a vector is `{ "entries": [[origin, accept time], ...] }`. */
+export function vectorsAsLists(_name: string, value: unknown): unknown {
+  return value instanceof VersionVector ? { entries: [...value.entries()] } : value;
+}
+
+/** For `JSON.parse`. It reverses `vectorsAsLists`. */
+export function listsAsVectors(_name: string, value: { readonly entries?: [Origin, number][] } | null): unknown {
+  return Array.isArray(value?.entries) ? new VersionVector(value.entries) : value;
+}

@@ -33,7 +33,8 @@ function evaluate<Op, Value>(
   holds: (current: Uint8Array | undefined) => boolean,
 ): WriteReply | Refused | null {
   // A replica that is still copying its data would take the key for absent.
-  if (!reader.claimed.isReadable) return refused('ERR_BEHIND', 'the replica is catching up, and cannot check a key');
+  if (!reader.readiness.serves('checks'))
+    return refused('ERR_BEHIND', 'the replica is catching up, and cannot check a key');
 
   const read = reader.read({ key, needs, asOf }, now);
   if (read.kind === 'missing' || read.kind === 'refused') return read;

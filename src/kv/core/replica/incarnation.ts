@@ -26,6 +26,8 @@ interface IncarnationParts<Op, Value> {
   readonly delivery: Delivery;
   readonly retention: Retention;
   readonly transfers: Transfers;
+  /** Discards the progress of all transfers, also the staged ones. */
+  readonly resetPulls: () => void;
   readonly forks: ForkResolver<Op, Value>;
   readonly corrections: Corrections<Op, Value>;
   readonly acceptor: Pick<Acceptor<Op, Value>, 'isInRun' | 'movedTo'>;
@@ -142,6 +144,8 @@ export class Incarnation<Op, Value> {
       const after = this.#movedAfter();
       if (after !== null) {
         acceptor.movedTo = moveWrites(log, self, after, salt);
+        // Staged batches may have the moved writes under their former stamps.
+        this.#parts.resetPulls();
         members.retire(acceptor.movedTo);
         retention.arrived(log.first(acceptor.movedTo, 0)?.acceptTime ?? after);
       }

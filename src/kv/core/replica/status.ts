@@ -1,10 +1,12 @@
-import type { Origin, ReplicaId } from '../../../base/ids.js';
+import { type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import { TIME_MAX } from '../../../base/limits.js';
 import type { Comparisons } from '../anti-entropy/comparison.js';
-import type { HeldTransfer, HeldTransfers } from '../anti-entropy/held-transfers.js';
+import type { FirstSync } from '../anti-entropy/first-sync.js';
 import type { IncomingSnapshot } from '../anti-entropy/incoming-snapshot.js';
+import type { Readiness } from '../anti-entropy/readiness.js';
+import type { Staging } from '../anti-entropy/staging.js';
 import type { Transfers } from '../anti-entropy/transfers.js';
-import { unclaimedOf } from '../anti-entropy/unclaimed.js';
+import { shownUnclaimedOf, unclaimedOf } from '../anti-entropy/unclaimed.js';
 import type { Retention } from '../compaction/retention.js';
 import type { Corrections } from '../editions/corrections.js';
 import type { Gaps } from '../log/gaps.js';
@@ -17,6 +19,7 @@ import type { Correction, Fork, Horizon } from '../messages/messages.js';
 import type { SurveyState } from '../messages/survey.js';
 import type { VersionVector } from '../model/version-vector.js';
 import type { Write } from '../model/write.js';
+import type { FirstSyncState, StagedTransfer, UnfinishedTransfer } from '../ports/state.js';
 import type { RestrictedPeers } from '../restricted/restricted-peers.js';
 import type { AcceptClock } from '../time/clock.js';
 import type { DriftLimit } from '../time/drift-limit.js';
@@ -32,7 +35,9 @@ interface ReplicaStatusParts<Op, Value> {
   readonly gaps: Gaps;
   readonly restricted: RestrictedPeers<Op>;
   readonly transfers: Transfers;
-  readonly held: HeldTransfers<Op, Value>;
+  readonly staging: Staging<Op, Value>;
+  readonly firstSync: FirstSync;
+  readonly readiness: Readiness<Op, Value>;
   readonly incoming: IncomingSnapshot<Op, Value>;
   readonly comparisons: Comparisons<Op, Value>;
   readonly corrections: Corrections<Op, Value>;
@@ -127,36 +132,65 @@ export class ReplicaStatus<Op, Value> {
 
   /** True while a peer has sent a part of a transfer, and the pull has not ended since. */
   get isReceiving(): boolean {
-    const { incoming, transfers, held } = this.#parts;
-    return incoming.isJoining || transfers.isRunning || held.all.some(({ state }) => state === 'arriving');
+    return this.#parts.transfers.isAnyRunning || this.#parts.staging.sender !== null;
   }
 
-  /** The unfinished snapshot transfers that are in memory. */
-  get held(): readonly Readonly<Pick<HeldTransfer<Op>, 'from' | 'count' | 'state'>>[] {
-    const { held, log } = this.#parts;
-    return held.all.filter(({ target }) => !log.seen.dominates(target));
+  /** Like `isReceiving`, for one peer. */
+  isReceivingFrom(peer: ReplicaId): boolean {
+    return this.#parts.transfers.isRunning(peer) || this.#parts.staging.sender === peer;
   }
 
-  /** True if restarts have discarded the sender's snapshot so often that it is no longer held. */
-  hasGivenUpHolding(sender: Origin): boolean {
-    return this.#parts.held.attempts.isExhausted(sender);
+  /** The snapshot transfers that are on disk, and not installed yet. */
+  get staged(): readonly StagedTransfer[] {
+    return this.#parts.staging.all;
   }
 
-  /** True while the peer's held transfer is applied. `integrate` continues that, if it is given the last batch again. */
-  isApplying(peer: ReplicaId): boolean {
-    return this.#parts.held.of(peer)?.state === 'released';
+  /** The last of those that the peer has sent. */
+  stagedFrom(peer: ReplicaId): StagedTransfer | undefined {
+    return this.staged.findLast(({ from }) => replicaIdOf(from) === peer);
   }
 
-  /** About how many writes in the log are hidden, because their transfer is unfinished. */
-  get hidden(): number {
+  /** The peer that is sending a snapshot; null if none is. */
+  get snapshotSender(): ReplicaId | null {
+    return this.#parts.staging.sender;
+  }
+
+  /** The transfers through the log that have left hidden writes. */
+  get unfinished(): readonly UnfinishedTransfer[] {
+    return this.#parts.transfers.unfinished;
+  }
+
+  /** Set from the first batch of a new replica's first sync until its last. */
+  get firstSync(): FirstSyncState['begun'] {
+    return this.#parts.firstSync.state?.begun;
+  }
+
+  /** About how many writes and snapshot entries the peer has delivered that are not shown yet. */
+  hiddenFrom(peer: ReplicaId): number {
     const { storage, seen } = this.#parts.log;
-    return [...storage.origins()].reduce((sum, origin) => sum + storage.count(origin, seen.get(origin), TIME_MAX), 0);
+    const isOfPeer = ({ from }: { readonly from: Origin }): boolean => replicaIdOf(from) === peer;
+    let count = this.staged.filter(isOfPeer).reduce((sum, it) => sum + it.count, 0);
+    for (const { received } of this.unfinished.filter(isOfPeer)) {
+      for (const [origin, time] of seen.missing(received)?.entries() ?? [])
+        count += storage.count(origin, seen.get(origin), time);
+    }
+    return count;
   }
 
-  /** True while the replica is behind, or is new and holds a part of its first snapshot. It then lacks most keys. */
+  /** About how many writes of these origins are hidden in the log, because their transfer is unfinished. */
+  hiddenOf(origins: readonly Origin[]): number {
+    const { storage, seen } = this.#parts.log;
+    return origins.reduce((sum, origin) => sum + storage.count(origin, seen.get(origin), TIME_MAX), 0);
+  }
+
+  /** The same for all origins. */
+  get hidden(): number {
+    return this.hiddenOf([...this.#parts.log.storage.origins()]);
+  }
+
+  /** True while the replica lacks much of the store, so that clients should prefer another. */
   get isCatchingUp(): boolean {
-    const { incoming, held, log } = this.#parts;
-    return incoming.isBehind || (held.all.length > 0 && log.baseTime === 0 && incoming.isNew);
+    return !this.#parts.readiness.serves('traffic');
   }
 
   /** True if the store may show writes that came in pages, and are not claimed yet. */
@@ -164,14 +198,14 @@ export class ReplicaStatus<Op, Value> {
     return this.#parts.incoming.awaited !== null;
   }
 
-  /** True while the replica is catching up. Its claims have gaps, so it meets no session's needs. */
+  /** True while its claims have gaps, so that it meets no session's needs. */
   get isBehind(): boolean {
     return this.#parts.incoming.isBehind;
   }
 
-  /** True while the entries of a staged snapshot are merged, a part with each batch. */
+  /** True until `install` has merged the last record of a staged snapshot. */
   get isInstalling(): boolean {
-    return this.#parts.incoming.staging.isInstalling;
+    return this.#parts.staging.installing !== undefined;
   }
 
   /** The replica whose snapshot is merged in part, and not claimed yet; null if there is none. */
@@ -181,12 +215,17 @@ export class ReplicaStatus<Op, Value> {
 
   /** The writes that unfinished transfers have delivered. */
   get received(): readonly VersionVector[] {
-    return this.#parts.transfers.received;
+    return this.unfinished.map(({ received }) => received);
   }
 
   /** See `Status.unclaimed`. */
   get unclaimed(): VersionVector | null {
     return unclaimedOf(this.#parts.log, this.#parts.incoming);
+  }
+
+  /** True if reads show some of those writes. */
+  get showsUnclaimed(): boolean {
+    return shownUnclaimedOf(this.#parts.log, this.#parts.incoming) !== null;
   }
 
   /** True while the replica locates a difference from the peer, so that the next pull is due immediately. */

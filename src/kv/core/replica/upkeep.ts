@@ -1,6 +1,8 @@
 import { TIME_MAX } from '../../../base/limits.js';
 import type { IncomingSnapshot } from '../anti-entropy/incoming-snapshot.js';
+import type { Installation } from '../anti-entropy/installation.js';
 import type { SnapshotPin } from '../anti-entropy/snapshot-pin.js';
+import type { Staging } from '../anti-entropy/staging.js';
 import { hasExpired, type KeepsExpired } from '../compaction/compact.js';
 import type { CompactionPolicy } from '../compaction/policy.js';
 import type { WriteLog } from '../log/write-log.js';
@@ -15,6 +17,8 @@ interface UpkeepParts<Op, Value> {
   readonly day: TimeOfDay;
   readonly drift: DriftLimit;
   readonly incoming: IncomingSnapshot<Op, Value>;
+  readonly staging: Staging<Op, Value>;
+  readonly installation: Installation<Op, Value>;
   readonly policy: CompactionPolicy<Op, Value>;
   readonly pin: SnapshotPin;
   readonly state: StateStore<Op, Value>;
@@ -30,15 +34,15 @@ export class Upkeep<Op, Value> {
 
   /** True if more work remains. */
   step(now: number, keepsExpired: KeepsExpired<Op>, isAsked: boolean): boolean {
-    const { log, clock, day, drift, incoming, policy, pin, state } = this.#parts;
+    const { log, clock, day, drift, incoming, staging, installation, policy, pin, state } = this.#parts;
     const save = (): void => state.save();
     const droppable = clock.kind === 'hybrid' ? clock.ticksOf(day.droppable(now)) : TIME_MAX;
     drift.check(now);
     log.ledger.expire();
     state.saveIfDue();
-    if (incoming.tidy()) return true;
-    // The bases must stay as they are while a snapshot arrives, or while a peer or a watch reads this one.
-    if (incoming.isBehind || incoming.isJoining || pin.holds(now)) return false;
+    installation.abandonLost();
+    // The bases must stay as they are while a snapshot is merged, or while a peer or a watch reads this one.
+    if (incoming.isBehind || staging.installing !== undefined || pin.holds(now)) return false;
     const { tombstones } = log.archive;
     const isSweeping = log.archive.sweep(log.limits.tombstonesMax, log.limits.compactionWrites, log.baseTime);
     if (tombstones !== log.archive.tombstones) save();
@@ -48,8 +52,8 @@ export class Upkeep<Op, Value> {
 
   /** True if there are writes to compact, or expired values to drop, once they are stable. */
   hasToCompact(now: number): boolean {
-    const { log, clock, incoming } = this.#parts;
-    if (log.storage.size + log.trails.bytes > 0 || incoming.hasLeftovers) return true;
+    const { log, clock, incoming, staging } = this.#parts;
+    if (log.storage.size + log.trails.bytes + staging.all.length > 0 || incoming.merged !== null) return true;
     return hasExpired(log, clock.timeOfDay(now) - 2 * log.rules.retryWindow);
   }
 }

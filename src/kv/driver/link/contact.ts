@@ -32,6 +32,8 @@ export class Contact {
   drift: Drift | null = null;
   /** When the replica last held everything that the peer had; null if it never did. */
   currentAt: number | null = null;
+  /** When a write or snapshot entry last arrived from the peer; null if none has. */
+  arrivedAt: number | null = null;
   /** True if writes are pushed to the peer, because it cannot pull. */
   pushes = false;
   /** When the peer last pulled over a connection of its own; null if it never did. */
@@ -85,9 +87,10 @@ export class Contact {
     this.#askedAt = null;
   }
 
-  /** Records that a batch was applied. */
-  batchApplied(route: Route): void {
+  /** Records that a batch with so many writes or snapshot entries was applied. */
+  batchApplied(route: Route, size: number): void {
     const peer = this.#peer;
+    if (size > 0) this.arrivedAt = Math.floor(this.#now);
     if (route === 'own') {
       this.works = true;
       this.#lastError = null;
@@ -112,6 +115,7 @@ export class Contact {
     this.drift = { origin, aheadMs };
     this.#lastError = 'ERR_CLOCK_DRIFT';
     const what = `replica ${this.#peer} has a write of ${origin} that is ${aheadMs} ms ahead of the time of day`;
+    this.lastMessage = what;
     const fields = { peer: this.#peer, code: 'ERR_CLOCK_DRIFT', origin, aheadMs };
     if (!isKnown) this.#context.log.warn(fields, `${what}: its writes are deferred`);
     return new BaristaError('ERR_CLOCK_DRIFT', what);

@@ -77,9 +77,9 @@ export interface StoredIdentity extends Identity {
   readonly life?: number;
 }
 
-/** The format that is written. Earlier versions refuse it, since they cannot read the pages of long histories. */
-const FORMAT = 6;
-const READABLE_FORMATS = [2, 3, 4, 5, FORMAT];
+/** The format that is written. Earlier versions refuse it, since they would prune across milestones, and ignore staged snapshots. */
+const FORMAT = 7;
+const READABLE_FORMATS = [2, 3, 4, 5, 6, FORMAT];
 const IDENTITY_FILE = 'replica.json';
 const MARKER_FILE = 'mark';
 const MARKER_LINK = 'mark-link';

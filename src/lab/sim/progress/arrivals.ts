@@ -51,6 +51,13 @@ export class Arrivals {
     this.#wasCut = false;
   }
 
+  /** Takes over the hidden writes of another peer's snapshot, if the batch is the page after that peer's last. */
+  continueFrom(other: Arrivals, { store }: PullBatch<KvOperation>): void {
+    if (other === this || store?.after == null || store.after !== other.#last?.batch.store?.upTo) return;
+    this.#count('snapshots-resumed-with-another-peer');
+    this.hidden.push(...other.hidden.splice(0));
+  }
+
   /** Notes that the link, or one of its ends, is down. */
   cut(): void {
     if (this.isUnfinished && !this.#wasCut) this.#count('cut-transfers');

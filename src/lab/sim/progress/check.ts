@@ -10,7 +10,7 @@ import type { SimMachine } from '../sim-machine.js';
 import { type Arrival, Arrivals } from './arrivals.js';
 import { ReferenceLink, type StorySizes } from './reference-link.js';
 import { Residents } from './residents.js';
-import { isReadable, Showing, type StoryWrite } from './showing.js';
+import { hasAppeared, isReadable, Showing, type StoryWrite } from './showing.js';
 
 /** The interval at which the check reads from the replicas, in milliseconds. */
 const LOOK_MS = 5_000;
@@ -40,12 +40,14 @@ interface Site {
   readonly disk: object;
   readonly showing: Showing;
   readonly residents: Residents;
-  /** The writes that it must show to count as whole: those that its peers showed when it was created. */
+  /** The writes that it must show to count as whole: those that its peers showed when it was created, or first sent any. */
   awaited: StoryWrite[];
   /** True once it has taken a batch with data. */
   hasBegun: boolean;
   /** The run of its process at the last look; null if it did not run. */
   run: number | null;
+  /** When that run was first seen. */
+  startedAt: number;
   servedAt: number;
   /** The batches since the last look. A loss of power may still undo them. */
   readonly taken: (Arrival & { readonly peer: string })[];
@@ -109,7 +111,8 @@ export class ProgressCheck {
     }
 
     const [key = ''] = keys;
-    const write = { stamp, key, isPut: !this.#changedKeys.has(key), bytes, at: this.#now };
+    const isDelete = operation.kind === 'delete';
+    const write = { stamp, key, isPut: !this.#changedKeys.has(key), isDelete, bytes, at: this.#now };
     const writes = this.#story.get(stamp.origin) ?? [];
     // Two clients may get their acknowledgements in another order than their stamps.
     writes.splice(
@@ -165,6 +168,7 @@ export class ProgressCheck {
       const { machine } = site;
       for (const peer of peersOf(machine.id)) this.#follow(site, this.#inbound(site, peer.id));
       if (machine.isSettled) this.#takeArrivals(site);
+      if (site.run !== machine.runs) site.startedAt = this.#now;
       site.run = machine.isRunning ? machine.runs : null;
       if (machine.isSettled) for (const inbound of site.from.values()) this.#checkInbound(site, inbound);
     }
@@ -180,6 +184,7 @@ export class ProgressCheck {
       awaited: [...new Set(others.flatMap(({ showing }) => showing.writes))],
       hasBegun: false,
       run: null,
+      startedAt: 0,
       servedAt: 0,
       taken: [],
       from: new Map(),
@@ -239,9 +244,12 @@ export class ProgressCheck {
       const inbound = site.from.get(peer);
       if (inbound === undefined) continue;
       const isDurable = arrival.run === site.machine.runs;
+      for (const other of site.from.values()) inbound.arrivals.continueFrom(other.arrivals, arrival.batch);
       inbound.arrivals.took(arrival, (stamp) => (isDurable ? this.#byStamp.get(nameOf(stamp)) : undefined));
       if (arrival.batch.store !== null) inbound.reference.allowSnapshot(this.#sizesAt(inbound.sender));
-      site.hasBegun ||= isDurable && (arrival.batch.store?.entries ?? arrival.batch.writes).length > 0;
+      if (site.hasBegun || !isDurable || (arrival.batch.store?.entries ?? arrival.batch.writes).length === 0) continue;
+      site.hasBegun = true;
+      if (site.awaited.length > 0) site.awaited = [...new Set([...site.awaited, ...inbound.sender.showing.writes])];
     }
   }
 
@@ -275,7 +283,7 @@ export class ProgressCheck {
     const { sender, reference, arrivals } = inbound;
     const where = `${machine.id} from ${sender.machine.id}`;
     const isOnlySource = [...site.from.values()].every((it) => it === inbound || it.arrivals.quietMs > IDLE_LOOK_MS);
-    const shown = arrivals.takeShown((write) => showing.has(write) || isReadable(machine, write));
+    const shown = arrivals.takeShown((write) => showing.has(write) || hasAppeared(machine, write));
     if (isOnlySource) arrivals.countEarly(shown.filter(showing.has).length);
     if (inbound.spell === null) arrivals.cut();
     const late = reference.overdue(showing.has, this.#sizesAt(sender));
@@ -291,7 +299,10 @@ export class ProgressCheck {
 
     const [hidden] = arrivals.hidden;
     if (hidden === undefined) return;
-    if (arrivals.quietMs > HORIZONS * this.#horizonMs + COMPACTIONS * this.#parts.plan.compactMs)
+    // A story stretches the period of compaction, in which a replica gives up on a sender. A run may be shorter than that.
+    const { compactMs } = this.#parts.plan;
+    const hasCompacted = this.#now - site.startedAt > compactMs + LOOK_MS;
+    if (hasCompacted && arrivals.quietMs > HORIZONS * this.#horizonMs + COMPACTIONS * compactMs)
       this.#fail('write stays hidden beyond the horizon', where, describe(hidden));
     this.#checkNotice(site, inbound, hidden);
   }

@@ -1,6 +1,6 @@
 import type { Origin } from '../../../base/ids.js';
 import { VersionVector } from '../../../kv/core/model/version-vector.js';
-import type { AcceptStamp } from '../../../kv/core/model/write.js';
+import { type AcceptStamp, hasSameStamp } from '../../../kv/core/model/write.js';
 import type { SimMachine } from '../sim-machine.js';
 
 /** A write that a client of the story has made. */
@@ -10,6 +10,7 @@ export interface StoryWrite {
   readonly key: string;
   /** True if the story only ever puts lasting values to the key. The key then shows this write, or a later one. */
   readonly isPut: boolean;
+  readonly isDelete: boolean;
   /** About its size on the wire. */
   readonly bytes: number;
   /** The virtual time at which it was acknowledged. */
@@ -24,6 +25,19 @@ export function isReadable(machine: SimMachine, write: StoryWrite): boolean {
   if (!write.isPut) return servesReaderOf(machine, write);
   const reply = machine.replica?.read({ key: write.key, needs: null }, machine.wallMs);
   return reply?.kind === 'found' && reply.stamp.acceptTime >= write.stamp.acceptTime;
+}
+
+/**
+ * True if a write that has arrived is no longer hidden. The snapshot of a lost sender is shown without a claim, and its parts
+ * of batches are listed as conflicts, since the other parts may be missing.
+ */
+export function hasAppeared(machine: SimMachine, write: StoryWrite): boolean {
+  const { replica, wallMs } = machine;
+  const reply = replica?.read({ key: write.key, needs: null }, wallMs);
+  if (reply?.kind === 'found' ? hasSameStamp(reply.stamp, write.stamp) : reply?.kind === 'absent' && write.isDelete)
+    return true;
+  const isListed = replica?.status.retainedConflicts.some(({ lost }) => hasSameStamp(lost.stamp, write.stamp));
+  return isListed === true || isReadable(machine, write);
 }
 
 /** True if the replica serves a session that has read the write elsewhere. */

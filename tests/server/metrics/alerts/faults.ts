@@ -277,6 +277,18 @@ export const FAULTS: readonly Fault[] = [
     },
   },
   {
+    name: 'a peer is connected, and its writes are refused',
+    alerts: { BaristaSyncStalled: 'a', BaristaClockWrong: 'b', BaristaClockAhead: 'a' },
+    isLong: true,
+    async record(cluster) {
+      await cluster.startPair(['--max-drift', '1m']);
+      const healthy = await cluster.scrape();
+      await cluster.change('b', { clockErrorMs: HOUR_MS });
+      await cluster.put('b', 'early');
+      return { healthy, faulty: await cluster.until(has('a', 'barista_peer_stalled_seconds')) };
+    },
+  },
+  {
     name: 'too many calls wait',
     alerts: { BaristaOverloaded: 'a' },
     repeats: true,

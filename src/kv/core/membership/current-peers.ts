@@ -1,0 +1,48 @@
+import type { ReplicaId } from '../../../base/ids.js';
+import type { PeerPace } from '../log/milestones.js';
+import type { Membership } from './membership.js';
+
+/** While writes continue, a replica pulls from each peer more often than this. */
+const CURRENT_MS = 300_000;
+
+interface CurrentPeersParts {
+  readonly members: Membership;
+  /** See `ReplicaConfig.peers`. */
+  readonly linked: Iterable<string>;
+  readonly uptime: () => number;
+}
+
+/** Tracks whether the peers keep up with this replica's writes. Such peers have no use for milestones. */
+export class CurrentPeers {
+  readonly #parts: CurrentPeersParts;
+  /** The uptime at which each peer was last found current; null if it has lagged since. */
+  readonly #currentAt = new Map<string, number | null>();
+
+  constructor(parts: CurrentPeersParts) {
+    this.#parts = parts;
+  }
+
+  /** Records that the peer has, or is about to get, all of this replica's writes. */
+  caughtUp(peer: ReplicaId): void {
+    this.#currentAt.set(peer, this.#parts.uptime());
+  }
+
+  /** Records that the peer has answered. It may lack the last few writes, which says nothing on a busy replica. */
+  answered(peer: ReplicaId): void {
+    if (this.#currentAt.get(peer) !== null) this.caughtUp(peer);
+  }
+
+  /** Records that the peer is unreachable, or needs more than one batch. */
+  lags(peer: ReplicaId): void {
+    this.#currentAt.set(peer, null);
+  }
+
+  get pace(): PeerPace {
+    const { members, linked, uptime } = this.#parts;
+    const isRetired = (peer: ReplicaId): boolean => members.latestOf(peer) > 0 && !members.hasMember(peer);
+    const peers = [...linked, ...this.#currentAt.keys()].filter((peer) => !isRetired(peer as ReplicaId));
+    const since = uptime() - CURRENT_MS;
+    if (peers.length === 0) return 'none';
+    return peers.every((peer) => (this.#currentAt.get(peer) ?? since) > since) ? 'current' : 'lagging';
+  }
+}

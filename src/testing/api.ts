@@ -42,6 +42,17 @@ export interface TestDeviceOptions extends Omit<DeviceOptions, 'name' | 'servers
 /** A replica or device of the cluster, open or closed. It stands for the same machine after a restart. */
 export type TestNode = EmbeddedReplica | Device;
 
+/** The conditions of a link. Without any, it is as good as by default. */
+export interface LinkOptions {
+  /** The rate of each direction, which all connections over the link share. Default: unlimited. */
+  readonly bytesPerSecond?: number | undefined;
+  /** The time that each message takes besides that of its bytes, up to a minute. Default: 0. */
+  readonly delayMs?: number | undefined;
+  /** The link is up for `upMs` from now on, then down for `downMs`, and so on. Give both or neither. */
+  readonly upMs?: number | undefined;
+  readonly downMs?: number | undefined;
+}
+
 /** Real replicas and devices with a simulated network, clock and storage. Its methods need no `this`. */
 export interface TestCluster extends AsyncDisposable {
   /** The cluster's time, as `Date.now()` counts. Each write of the test takes 1 ms, so the later of two writes wins. */
@@ -58,6 +69,11 @@ export interface TestCluster extends AsyncDisposable {
   /** Ends the partition. */
   heal(): void;
   /**
+   * Sets the conditions of a node's own link, which carries all its connections, or of the link between two nodes. They
+   * replace the previous ones, and last across restarts and partitions.
+   */
+  setLink(nodes: TestNode | readonly [TestNode, TestNode], options: LinkOptions): void;
+  /**
    * Stops a node, drops its messages in flight, and opens it again with the same options. The old object is closed. With
    * `erase`, the node has lost its storage. A replica keeps its links, as if they were in its configuration.
    */
@@ -70,7 +86,8 @@ export interface TestCluster extends AsyncDisposable {
   advance(ms: number): Promise<void>;
   /**
    * Waits until the nodes that can reach each other have exchanged all writes and attachments, and live queries show them.
-   * Rejects with ERR_TIMEOUT after 30 simulated seconds, and names the nodes that are behind.
+   * Rejects with ERR_TIMEOUT after 30 simulated seconds, and names the nodes that are behind. The time during which a bad
+   * link carries data, or waits for its next spell, does not count.
    */
   converge(): Promise<void>;
   /** Returns a number from 0 up to 1, as `Math.random()` does. The seed decides the sequence. */

@@ -12,20 +12,24 @@ import type { Device } from '../device/api.js';
 import { PING_SLOT_MS } from '../device/protocol/limits.js';
 import type { EmbeddedReplica } from '../server/embedded.js';
 import type { ClusterOptions, TestCluster, TestDeviceOptions, TestNode, TestReplicaOptions } from './api.js';
+import { checkLinkOptions } from './bad-link.js';
 import { lagsOf } from './convergence.js';
 import { DeviceNode } from './device-node.js';
 import { Machine } from './machine.js';
 import { Network } from './network.js';
+import { Patience } from './patience.js';
 import { ReplicaNode } from './replica-node.js';
 import { SimulatedTime } from './time.js';
 
 const SEEDS = 2 ** 32;
 /** The longest `advance`: twice the longest time to live. */
 const ADVANCE_MS_MAX = 2 * TTL_MS_MAX;
-/** A longer `advance` runs the timers of its first and last minute, and skips the time between. */
+/** A longer `advance` runs the timers of its first and last minute, and skips the time between while no bad link needs it. */
 const TIMED_MS = 60_000;
-/** The limit of `converge`, in simulated time. */
-const CONVERGE_MS = 30_000;
+/** A transfer may pause this long between two messages. */
+const PAUSE_MS = 1_000;
+/** The steps in which time passes while a bad link carries data. */
+const MOVING_STEP_MS = 100;
 /** The simulated time that `converge` lets pass for each real millisecond. Hashes and signatures are computed in real time. */
 const CONVERGE_STEP_MS = 25;
 /** The turns of the event loop after which live queries have delivered their results. */
@@ -75,7 +79,7 @@ class Cluster implements TestCluster {
     this.#time = new SimulatedTime(startMs);
     this.#seeds = seededRandom(seed ?? 0);
     this.#testRandom = this.#newRandom();
-    this.#network = new Network(this.#time, seed === undefined ? null : this.#newRandom());
+    this.#network = new Network(this.#time, seed === undefined ? null : this.#newRandom(), () => this.#reconnect());
   }
 
   get now(): number {
@@ -144,6 +148,17 @@ class Cluster implements TestCluster {
     this.#reconnect();
   };
 
+  readonly setLink: TestCluster['setLink'] = (nodes, options) => {
+    this.#checkOpen();
+    const machines = [nodes].flat().map((node) => this.#find(node, 'setLink').machine);
+    const [a, b = null] = machines;
+    if (a === undefined || a === b || machines.length !== (Array.isArray(nodes) ? 2 : 1))
+      throw wrong('setLink takes a node, or an array of two nodes on different machines');
+    if (options === undefined) throw wrong('setLink takes options; pass {} for a good link');
+    checkLinkOptions(options);
+    this.#network.setLink(a, b, options);
+  };
+
   readonly restart: TestCluster['restart'] = async (stopped, options = {}) => {
     this.#checkOpen();
     checkOptions(options, { erase: true }, 'restart');
@@ -177,33 +192,43 @@ class Cluster implements TestCluster {
     this.#checkOpen();
     if (!(typeof ms === 'number' && ms >= 0 && ms <= ADVANCE_MS_MAX))
       throw wrong(`advance takes from 0 to ${ADVANCE_MS_MAX} milliseconds, not ${describe(ms)}`);
-    const skippedMs = Math.max(ms - 2 * TIMED_MS, 0);
-    if (skippedMs > 0) {
-      await this.#time.run(TIMED_MS);
-      this.#time.skip(skippedMs);
-    }
-    await this.#time.run(skippedMs > 0 ? TIMED_MS : ms);
+    await this.#pass(ms);
     await this.#refreshQueries();
   };
 
   readonly converge = async (): Promise<void> => {
     this.#checkOpen();
     this.#reconnect();
-    const until = this.#time.elapsedMs + CONVERGE_MS;
+    const patience = new Patience();
+    const synced = new Map<DeviceNode, string>();
+    /** The messages that had entered a bad link when the last lag ended. A device cannot know of one that is on its way. */
+    let awaited: number | null = null;
     for (let round = 0; ; round++) {
+      const begunMs = this.#time.elapsedMs;
       await this.#time.idle();
       // A live query of the program may write in turn.
       await this.#refreshQueries();
       await this.#time.idle();
-      const lags = lagsOf(this.#replicas, [...this.#devices.values()], this.#network);
-      if (lags.length === 0) return;
-      if (this.#time.elapsedMs >= until) {
-        const message = `the cluster did not converge: ${lags.map((lag) => lag.message).join('; ')}`;
+      this.#checkOpen();
+      const lags = lagsOf(this.#replicas, [...this.#devices.values()], this.#network, synced);
+      awaited = lags.length > 0 ? null : (awaited ?? this.#network.sent);
+      if (awaited !== null && !this.#network.isMoving(awaited)) return;
+      if (patience.isSpent) {
+        const message = `the cluster did not converge: ${lags.map((lag) => lag.message).join('; ') || 'data still moves'}`;
         const advice = 'If the test expects that, call cluster.advance() instead.';
         throw new BaristaError('ERR_TIMEOUT', message, { advice });
       }
+
       for (const { hurry } of lags) hurry?.();
-      if (round > 0) await Promise.all([this.#time.run(CONVERGE_STEP_MS), sleep(1)]);
+      if (lags.length > 0 && lags.every(({ awaitsSpell }) => awaitsSpell)) {
+        await this.#pass(this.#time.untilAlarmMs);
+        patience.waitedForSpell();
+        continue;
+      }
+      const isMoving = this.#network.isMoving();
+      if (isMoving) await this.#time.run(MOVING_STEP_MS);
+      else if (round > 0) await Promise.all([this.#time.run(CONVERGE_STEP_MS), sleep(1)]);
+      patience.waited(this.#time.elapsedMs - begunMs, lags, isMoving);
     }
   };
 
@@ -265,6 +290,22 @@ class Cluster implements TestCluster {
       const ids = this.#replicas.map(({ id }) => id).join(', ') || 'none';
       throw wrong(`${option} names ${describe(name)}, which is no replica of the cluster; it has ${ids}`);
     });
+  }
+
+  /** Lets time pass. It skips only time in which no data moves, a minute after the beginning or the change of a spell. */
+  async #pass(ms: number): Promise<void> {
+    const time = this.#time;
+    let leftMs = ms;
+    while (leftMs > 2 * TIMED_MS && this.#closed === null) {
+      const isCalm = time.untilAlarmMs > TIMED_MS;
+      await time.run(TIMED_MS);
+      leftMs -= TIMED_MS;
+      if (!isCalm || this.#network.isMoving() || time.timerMs - this.#network.movedAt < PAUSE_MS) continue;
+      const skippedMs = Math.min(leftMs - TIMED_MS, time.untilAlarmMs);
+      time.skip(skippedMs);
+      leftMs -= skippedMs;
+    }
+    await time.run(leftMs);
   }
 
   /** Ends all backoffs, once the broken connections have been reported. Time would otherwise have to pass for them. */

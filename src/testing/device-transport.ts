@@ -12,6 +12,12 @@ import type { ReplicaNode } from './replica-node.js';
 
 /* The two ways from a device to a replica in a test cluster, in place of a WebSocket and `fetch`. */
 
+/** The approximate size of a WebSocket frame's header, and of the headers of an HTTP message. */
+const FRAME_BYTES = 8;
+const HEADER_BYTES = 300;
+
+const sizeOf = (text: string) => (): number => FRAME_BYTES + Buffer.byteLength(text);
+
 /** Opens the connection over which a device syncs. */
 export function dialInMemory(network: Network, device: Machine, server: ReplicaNode, events: ChannelEvents): Channel {
   const { endpoint, machine, url } = server;
@@ -25,8 +31,8 @@ export function dialInMemory(network: Network, device: Machine, server: ReplicaN
   };
   const pipe = network.open(device, endpoint && machine, url, end);
   const hangUp = (): void =>
-    pipe.send(machine, () => end(new BaristaError('ERR_CONN', `${url} closed the connection`)));
-  const reply = (text: string): void => pipe.send(machine, () => isOpen && events.message(text));
+    pipe.send(machine, sizeOf(''), () => end(new BaristaError('ERR_CONN', `${url} closed the connection`)));
+  const reply = (text: string): void => pipe.send(machine, sizeOf(text), () => isOpen && events.message(text));
   const receive = (text: string): void => {
     // The program may have replaced the endpoint since the device dialed.
     if (server.endpoint !== endpoint && accepted === undefined) return hangUp();
@@ -34,10 +40,10 @@ export function dialInMemory(network: Network, device: Machine, server: ReplicaN
     accepted?.receive(text);
   };
   return {
-    send: (text) => pipe.send(device, () => receive(text)),
+    send: (text) => pipe.send(device, sizeOf(text), () => receive(text)),
     close: () => {
       isOpen = false;
-      pipe.send(device, () => end(new BaristaError('ERR_CLOSED', 'the device closed the connection')));
+      pipe.send(device, sizeOf(''), () => end(new BaristaError('ERR_CLOSED', 'the device closed the connection')));
     },
   };
 }
@@ -53,27 +59,36 @@ export function fetchInMemory(
   const { endpoint, machine, url } = server;
   return new Promise((resolve, reject) => {
     const pipe = network.open(device, endpoint && machine, url, reject);
-    const reply = (settle: () => void): void =>
-      pipe.send(machine, () => {
-        pipe.close();
-        settle();
-      });
+    const reply = (bytes: number, settle: () => void): void =>
+      pipe.send(
+        machine,
+        () => HEADER_BYTES + bytes,
+        () => {
+          pipe.close();
+          settle();
+        },
+      );
     if (endpoint === null) return;
-    pipe.send(device, () =>
-      exchange(endpoint, path, request).then(
-        (response) => reply(() => resolve(response)),
-        (thrown: unknown) => reply(() => reject(thrown)),
-      ),
+    pipe.send(
+      device,
+      () => HEADER_BYTES + (request.body?.length ?? 0),
+      () =>
+        exchange(endpoint, path, request).then(
+          (response) => reply(response.bytes, () => resolve(response)),
+          (thrown: unknown) => reply(0, () => reject(thrown)),
+        ),
     );
   });
 }
+
+type SizedResponse = ContentResponse & { readonly bytes: number };
 
 /** Passes a request through a real HTTP client and server, joined by streams instead of sockets. */
 function exchange(
   endpoint: WebEndpoint,
   path: string,
   { method, headers, body }: ContentRequest,
-): Promise<ContentResponse> {
+): Promise<SizedResponse> {
   const [up, down] = [new PassThrough(), new PassThrough()];
   // An endpoint without access rules serves only its own machine.
   const accepted = Object.assign(Duplex.from({ readable: up, writable: down }), { remoteAddress: '127.0.0.1' });
@@ -83,7 +98,8 @@ function exchange(
     const options = { method, headers, path: endpoint.prefix + path.slice(1), createConnection };
     const sent = sendRequest(options, (response) => {
       const get = (name: string): string | null => response.headers[name]?.toString() ?? null;
-      const responseOf = (bytes: Uint8Array): ContentResponse => ({
+      const responseOf = (bytes: Uint8Array): SizedResponse => ({
+        bytes: bytes.length,
         status: response.statusCode ?? 0,
         headers: { get },
         arrayBuffer: async () => new Uint8Array(bytes).buffer,

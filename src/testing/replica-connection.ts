@@ -2,6 +2,7 @@ import { BaristaError } from '../base/errors.js';
 import { type Done, fail } from '../base/outcome.js';
 import { answerCall, Caller, type CallName } from '../kv/core/messages/calls.js';
 import type { KvOperation } from '../kv/machine/kv.js';
+import { REPLICA_CALLS } from '../lab/sim/replica-calls.js';
 import type { Machine } from './machine.js';
 import type { Network, Pipe } from './network.js';
 
@@ -41,8 +42,15 @@ export class MemoryConnection extends Caller<KvOperation, Uint8Array> {
     const lose = (error: BaristaError): void => done(fail(error));
     calls.add(lose);
     if (peer === null) return;
-    const reply: Done<never> = (outcome) => pipe.send(peer.machine, () => calls.delete(lose) && done(outcome));
-    pipe.send(this.#from, () => answerCall(peer.service, name, request, reply));
+    const sizeOf = (what: 'request' | 'reply', message: unknown) => () =>
+      REPLICA_CALLS.bytesOf(name, what, message, false);
+    const reply: Done<never> = (outcome) =>
+      pipe.send(
+        peer.machine,
+        sizeOf('reply', outcome.ok ? outcome.value : undefined),
+        () => calls.delete(lose) && done(outcome),
+      );
+    pipe.send(this.#from, sizeOf('request', request), () => answerCall(peer.service, name, request, reply));
   }
 
   close(): void {

@@ -31,6 +31,7 @@ export class SimulatedTime {
   #prompt = 0;
   /** The number of hooks that are running. */
   #holds = 0;
+  readonly #alarms = new Set<{ readonly at: number; readonly ring: () => void; cancel: Cancel }>();
   #isPumping = false;
   /** Called once no prompt event is left. */
   #onIdle: (() => void)[] = [];
@@ -77,6 +78,30 @@ export class SimulatedTime {
     };
   }
 
+  /** Schedules an event for which time must pass, however short its delay is. */
+  slowly(delayMs: number, run: () => void): Cancel {
+    return delayMs <= 0 ? this.promptly(0, run) : this.#scheduler.after(delayMs, run);
+  }
+
+  /** Like `slowly`, but the time that is skipped counts too. */
+  alarm(delayMs: number, run: () => void): Cancel {
+    const ring = (): void => {
+      this.#alarms.delete(alarm);
+      run();
+    };
+    const alarm = { at: this.elapsedMs + delayMs, ring, cancel: this.slowly(delayMs, ring) };
+    this.#alarms.add(alarm);
+    return () => {
+      this.#alarms.delete(alarm);
+      alarm.cancel();
+    };
+  }
+
+  /** The time until the next alarm; infinite if there is none. */
+  get untilAlarmMs(): number {
+    return Math.min(...Array.from(this.#alarms, ({ at }) => Math.max(at - this.elapsedMs, 0)));
+  }
+
   /** Runs all timers of the next milliseconds. */
   run(ms: number): Promise<void> {
     this.#quiet = 0;
@@ -87,6 +112,10 @@ export class SimulatedTime {
   skip(ms: number): void {
     this.#quiet = 0;
     this.#skippedMs += ms;
+    for (const alarm of ms > 0 ? this.#alarms : []) {
+      alarm.cancel();
+      alarm.cancel = this.slowly(alarm.at - this.elapsedMs, alarm.ring);
+    }
   }
 
   /** Wraps a hook of the program, so that no time passes until its promise settles. Anything but a function is returned as it is. */
@@ -109,6 +138,7 @@ export class SimulatedTime {
   }
 
   close(): void {
+    for (const { cancel } of this.#alarms) cancel();
     clearInterval(this.#follower);
   }
 

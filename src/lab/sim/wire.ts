@@ -2,7 +2,7 @@ import type { Cancel } from '../../base/time.js';
 import type { Scheduler } from './scheduler.js';
 
 /** The bytes that a connection sends before the next one has its turn. */
-const PACKET_BYTES = 1_400;
+export const PACKET_BYTES = 1_400;
 
 /** The speed of the link from one host to another. */
 export interface Pace {
@@ -38,12 +38,13 @@ export class Wire {
   latencyMs = 0;
   /** Null: unlimited bandwidth. */
   pace: Pace | null = null;
-  readonly #scheduler: Scheduler;
+  packetBytes = PACKET_BYTES;
+  readonly #scheduler: Pick<Scheduler, 'after' | 'now'>;
   /** The connections that have something to send. The first one has its turn. */
   readonly #flows: Flow[] = [];
   #cancelTurn: Cancel = () => undefined;
 
-  constructor(scheduler: Scheduler) {
+  constructor(scheduler: Pick<Scheduler, 'after' | 'now'>) {
     this.#scheduler = scheduler;
   }
 
@@ -75,7 +76,7 @@ export class Wire {
     const [flow] = this.#flows;
     const message = flow?.messages[0];
     if (flow === undefined || message === undefined) return;
-    const bytes = Math.min(message.bytesLeft, PACKET_BYTES);
+    const bytes = Math.min(message.bytesLeft, this.packetBytes);
     const tookMs = this.pace === null ? 0 : Math.ceil((1_000 * bytes) / this.pace.bytesPerSecond);
     this.#cancelTurn = this.#scheduler.after(tookMs, () => {
       message.bytesLeft -= bytes;

@@ -1,0 +1,141 @@
+import { afterEach, describe, expect, it } from 'vitest';
+import { createCluster } from '../../src/testing/library.js';
+
+const [MINUTE, DAY] = [60_000, 86_400_000];
+let cluster: ReturnType<typeof createCluster>;
+
+afterEach(() => cluster.close());
+
+/** An office with this many products of 1 kB. */
+async function officeWith(count: number, options = {}) {
+  cluster = createCluster({ seed: 1 });
+  const office = await cluster.openReplica({ id: 'office', ...options });
+  const products = office.session().collection('product/');
+  for (let i = 0; i < count; i++) await products.put(`${i}`, 'x'.repeat(1_000));
+  return office;
+}
+
+const countAt = async (node) => {
+  const products = ('session' in node ? node.session() : node).collection('product/');
+  return (await products.scan().toArray()).length;
+};
+
+async function secondsOf(wait: () => Promise<void>): Promise<number> {
+  const begun = cluster.now;
+  await wait();
+  return (cluster.now - begun) / 1_000;
+}
+
+const NODES = {
+  replica: () => cluster.openReplica({ id: 'van' }),
+  device: (user = 'van') => cluster.openDevice({ user, follow: ['product/'] }),
+};
+
+describe.each(['replica', 'device'])('a %s', (kind) => {
+  it('takes the time of the bytes, and converge waits for it', async () => {
+    await officeWith(200);
+    const van = await NODES[kind]();
+    cluster.setLink(van, { bytesPerSecond: 2_000, delayMs: 100 });
+    const seconds = await secondsOf(cluster.converge);
+    expect(await countAt(van)).toBe(200);
+    expect(seconds).toBeGreaterThan(90);
+    expect(seconds).toBeLessThan(200);
+  });
+
+  it('gets a write only after the delay', async () => {
+    const office = await officeWith(0);
+    const van = await NODES[kind]();
+    await cluster.converge();
+    cluster.setLink([office, van], { delayMs: 2_000 });
+    await office.session().put('product/1', 'tea');
+    await cluster.advance(1_900);
+    expect(await countAt(van)).toBe(0);
+    await cluster.converge();
+    expect(await countAt(van)).toBe(1);
+  });
+
+  it('syncs only during spells, also within a long advance', async () => {
+    const office = await officeWith(0);
+    const van = await NODES[kind]();
+    cluster.setLink(van, { upMs: MINUTE, downMs: DAY - MINUTE });
+    await cluster.advance(2 * MINUTE);
+    await office.session().put('product/1', 'tea');
+    await cluster.advance(DAY / 2);
+    expect(await countAt(van)).toBe(0);
+    await cluster.advance(DAY);
+    expect(await countAt(van)).toBe(1);
+
+    await office.session().put('product/2', 'coffee');
+    expect(await secondsOf(cluster.converge)).toBeGreaterThan(11 * 3_600);
+    expect(await countAt(van)).toBe(2);
+  });
+
+  it('keeps receiving throughout a long advance, and at full speed once the link is good', async () => {
+    const office = await officeWith(0);
+    const van = await NODES[kind]();
+    await cluster.converge();
+    cluster.setLink(van, { bytesPerSecond: 2_000 });
+    const write = async (from) => {
+      for (let i = from; i < from + 400; i++) await office.session().put(`product/${i}`, 'x'.repeat(1_000));
+    };
+    await write(0);
+    await cluster.advance(10 * MINUTE);
+    expect(await countAt(van)).toBe(400);
+
+    await write(400);
+    cluster.setLink(van, {});
+    expect(await secondsOf(cluster.converge)).toBeLessThan(5);
+    expect(await countAt(van)).toBe(800);
+  });
+});
+
+it("shares a node's link among its connections, and leaves others alone", async () => {
+  const office = await officeWith(50);
+  cluster.setLink(office, { bytesPerSecond: 5_000 });
+  await NODES.device('ana');
+  await NODES.device('bo');
+  expect(await secondsOf(cluster.converge)).toBeGreaterThan(20);
+});
+
+it('converges although two devices are never online together', async () => {
+  await officeWith(0);
+  const [ana, bo] = [await NODES.device('ana'), await NODES.device('bo')];
+  await cluster.converge();
+  const spells = { upMs: 10_000, downMs: 50_000 };
+  cluster.setLink(ana, spells);
+  await cluster.advance(30_000);
+  cluster.setLink(bo, spells);
+  await ana.collection('product/').put('1', 'tea');
+  await cluster.converge();
+  expect(await countAt(bo)).toBe(1);
+});
+
+it('carries attachments at the rate of the link', async () => {
+  const office = await officeWith(0);
+  const van = await NODES.replica();
+  cluster.setLink(van, { bytesPerSecond: 10_000 });
+  await office.session().attachments('photo/').put('1', new Uint8Array(200_000).fill(7));
+  expect(await secondsOf(cluster.converge)).toBeGreaterThan(19);
+});
+
+it('gives up on an exchange that is refused, however slow its link', async () => {
+  const office = await officeWith(0, { maxDriftMs: MINUTE });
+  const van = await NODES.replica();
+  await cluster.converge();
+  cluster.setLink(van, { bytesPerSecond: 2_000, delayMs: 500 });
+  cluster.setClock(van, cluster.now + DAY);
+  await van.session().put('product/1', 'tea');
+  const begun = cluster.now;
+  await expect(cluster.converge()).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
+  expect(cluster.now - begun).toBeLessThan(5 * MINUTE);
+  expect(await countAt(office)).toBe(0);
+});
+
+it('refuses what is no link', async () => {
+  const office = await officeWith(0);
+  const wrong = [{ bytesPerSecond: 0 }, { delayMs: -1 }, { delayMs: '5' }, { upMs: 5 }, { rate: 1 }, null, undefined];
+  const error = expect.objectContaining({ code: 'ERR_OPTION' });
+  for (const options of wrong) expect(() => cluster.setLink(office, options)).toThrow(error);
+  for (const nodes of [[office], [office, office], [], 'office'])
+    expect(() => cluster.setLink(nodes, {})).toThrow(error);
+});

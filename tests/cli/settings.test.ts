@@ -40,6 +40,13 @@ async function run(words, { config, env = {} } = {}) {
 
 const withFile = (...words) => [...words, '--config', file];
 
+test.each(['\r', '\r\n'])('the lines of a file may end with %j', async (end) => {
+  const config = ['# a till', 'id: till', 'peer:', '  - a=h:1', 'port: 7001', ''];
+  const plain = await run(withFile('server'), { config: config.join('\n') });
+  expect(JSON.stringify(plain)).toContain('7001');
+  expect(await run(withFile('server'), { config: config.join(end) })).toEqual(plain);
+});
+
 test('the command line overrides the environment, which overrides the file', async () => {
   const config = 'id: till\nport: 7001\nhost: 0.0.0.0\nretry-window: 5m\n';
   const env = { BARISTA_PORT: '7002', BARISTA_HOST: '::1' };

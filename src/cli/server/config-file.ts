@@ -25,6 +25,8 @@ export function readConfigFile(path: string): readonly FileSetting[] {
   } catch (thrown) {
     throw fileError('ERR_OPTION', thrown, 'read the configuration file', path);
   }
+  // YAML allows a lone CR as a line break, but the parser does not.
+  text = text.replace(/\r(?!\n)/g, '\n');
   const lines = new LineCounter();
   const locationOf = (offset: number): string => `${path}, line ${lines.linePos(offset).line}`;
   // The parser's own check for repeated keys takes quadratic time.

@@ -62,6 +62,7 @@ export interface Cluster {
   createConnection(a: string, b: string): Promise<void>;
   /** Changes many links between replicas at once. */
   relink(layout: Layout): Promise<Remarks>;
+  isLinked(a: string, b: string): boolean;
   /** Makes `to` pull from `from`, once. */
   sync(from: string, to: string): Promise<void>;
   /** Resolves when all replicas in each network partition have the same writes. */

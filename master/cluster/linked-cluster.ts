@@ -13,6 +13,7 @@ import { type Guarantee, Session, type SessionState } from '../../src/kv/core/se
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import { checkOnDevice } from '../../src/kv/machine/kv-batch.js';
 import { mayMismatch } from '../../src/kv/machine/type-mismatch.js';
+import { checkCount } from '../../src/lab/sim/script-limits.js';
 import { describeNoEffect, isPrinted } from '../output/format.js';
 import type { Simulation } from '../worlds/simulation.js';
 import type { ReplicaHandle, ScriptConnection, World } from '../worlds/world.js';
@@ -122,7 +123,7 @@ export class LinkedCluster implements Cluster {
   }
 
   joinServer(id: string): Promise<void> {
-    return this.#joining(id, () => {
+    return this.#joining(id, 'replicas', () => {
       const incarnation = (this.#incarnations.get(id) ?? 0) + 1;
       this.#incarnations.set(id, incarnation);
       this.#joinedAs.set(id, incarnation);
@@ -132,7 +133,7 @@ export class LinkedCluster implements Cluster {
   }
 
   restartServer(id: string): Promise<void> {
-    return this.#joining(id, () => {
+    return this.#joining(id, 'replicas', () => {
       const incarnation = this.#joinedAs.get(id);
       if (incarnation === undefined) throw this.#unknownIdError('server', id, 'there was never a');
       if (!this.#world.keepsData) {
@@ -154,7 +155,7 @@ export class LinkedCluster implements Cluster {
   }
 
   joinClient(id: string, serverId: string, guarantees = this.#guarantees): Promise<void> {
-    return this.#joining(id, () => {
+    return this.#joining(id, 'clients', () => {
       const server = this.#server(serverId);
       const client = new Client(new Session<KvOperation>(id as ClientId, guarantees), this.#timeoutMs);
       this.#clients.set(id, { client, pipelined: null, connections: new Map() });
@@ -164,7 +165,7 @@ export class LinkedCluster implements Cluster {
   }
 
   async joinDevice(id: string, serverId: string, prefixes: readonly string[]): Promise<Remarks> {
-    await this.#joining(id, async () => {
+    await this.#joining(id, 'clients', async () => {
       const server = this.#server(serverId);
       await this.devices.add(id, prefixes);
       this.#topology.link(id, server.id);
@@ -212,6 +213,10 @@ export class LinkedCluster implements Cluster {
     }
     const why = whyIdle(layout, replicas);
     return why === null ? undefined : [why];
+  }
+
+  isLinked(a: string, b: string): boolean {
+    return this.#topology.linked(a, b);
   }
 
   async sync(from: string, to: string): Promise<void> {
@@ -507,7 +512,7 @@ export class LinkedCluster implements Cluster {
    * Checks the id, and lets `join` register it, before the first await, so that joins may overlap. A failed join
    * releases the id.
    */
-  async #joining(id: string, join: () => Promise<void>): Promise<void> {
+  async #joining(id: string, what: 'replicas' | 'clients', join: () => Promise<void>): Promise<void> {
     const wrong = checkId(id);
     if (wrong !== null) throw wrong;
     const server = this.#servers.get(id);
@@ -516,6 +521,9 @@ export class LinkedCluster implements Cluster {
     if (server !== undefined && server.exitError === null) {
       throw new BaristaError('ERR_DUPLICATE_ID', `server ${id} already exists`);
     }
+    const count = what === 'replicas' ? this.#liveServers().length : this.#clients.size + this.devices.ids.length;
+    const excess = checkCount(what, count + 1);
+    if (excess !== null) throw excess;
     await join();
   }
 

@@ -124,9 +124,25 @@ export class ClientHistory {
         this.#write(cluster, client, [{ key, operation }], () => cluster.write(client, key, operation)),
       batch: (client, parts, checks) => this.#write(cluster, client, parts, () => cluster.batch(client, parts, checks)),
       get: (client, key) => this.#get(cluster, client, key),
+      breakConnection: (a, b) => this.#changeLinks(cluster, [a, b], () => cluster.breakConnection(a, b)),
+      createConnection: (a, b) => this.#changeLinks(cluster, [a, b], () => cluster.createConnection(a, b)),
+      relink: (layout) => this.#changeLinks(cluster, cluster.ids().servers, () => cluster.relink(layout)),
       pause: (id) => cluster.pause(id).then(() => setPaused(id, true)),
       resume: (id) => cluster.resume(id).finally(() => setPaused(id, false)),
     } satisfies Partial<Cluster>);
+  }
+
+  /** Records the links among `ids` that a command cuts or heals, in each direction. */
+  async #changeLinks<T>(cluster: Cluster, ids: readonly string[], change: () => Promise<T>): Promise<T> {
+    const before = ids.flatMap((from) => ids.map((to) => [from, to, cluster.isLinked(from, to)] as const));
+    try {
+      return await change();
+    } finally {
+      const at = this.events.length;
+      for (const [from, to, was] of before) {
+        if (cluster.isLinked(from, to) !== was) this.#add({ type: 'fault', at, from, to, event: was ? 'cut' : 'heal' });
+      }
+    }
   }
 
   #begin(line: number, text: string): void {

@@ -1,3 +1,4 @@
+import { findUncausalReads, type UncausalRead } from './causal-needs.js';
 import type { Excuses } from './excuses.js';
 import type { GuaranteeName, HistoryEvent } from './history.js';
 import type { Client, Step } from './operation.js';
@@ -59,10 +60,34 @@ export class Anomalies {
       };
       run(recording, stamps, findRemovals(recording, stamps, excuses), excuses, findings);
     }
+    const uncausal = asked.flatMap(([client, own]) => (own.size < CHECK_OF.size ? [client] : []));
+    for (const [client] of asked) client.guarantees = new Set(CHECK_OF.keys());
+    this.#addUncausal(findUncausalReads(uncausal, recording, stamps, excuses));
     for (const [client, own] of asked) client.guarantees = own;
 
     const anomalies = [...this.#found.values()].flatMap((byLine) => [...byLine.values()]);
     return { anomalies: anomalies.sort((a, b) => a.line - b.line), unjudged: this.#unjudged, ...this.#counts };
+  }
+
+  /** Adds the reads that no single guarantee explains, since the missing write is on another key or of another client. */
+  #addUncausal(reads: readonly UncausalRead[]): void {
+    const byLine = new Map<number, Anomaly>();
+    const named = [...this.#found.values()];
+    for (const { step, needed, isVisible } of reads.toSorted((a, b) => a.step.begin - b.step.begin)) {
+      const line = this.#lineOf(step) ?? 0;
+      if (named.some((it) => it.has(line))) continue;
+      this.#counts.hasMore ||= byLine.size === ANOMALIES_MAX;
+      if (byLine.size === ANOMALIES_MAX) break;
+
+      const cause = this.#lineOf(needed.operation);
+      const write = `write ${cause === null ? `to ${needed.key}` : `of line ${cause}`}`;
+      const readAt = this.#lineOf(readOf({ step, needed }));
+      const which = readAt === null ? 'precedes a write that it has read' : `it read in line ${readAt}`;
+      const missed = needed.operation?.client === step.client ? `its own ${write}` : `the ${write}, which ${which}`;
+      const what = `${step.client.id} ${isVisible ? 'does not read' : `reads at ${step.replica} without`} ${missed}`;
+      byLine.set(line, { guarantee: 'causal', isOn: false, isVisible, line, cause, what });
+    }
+    this.#found.set('causal false', byLine);
   }
 
   /** Several checks may object to one command. It keeps one anomaly for each guarantee, a visible one if possible. */

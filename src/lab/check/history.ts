@@ -203,6 +203,18 @@ export interface LifeEvent {
   readonly disk?: string;
 }
 
+/** A change of the link from one replica or client to another. `fast` ends `slow`. The checks ignore it. */
+export interface FaultEvent {
+  readonly type: 'fault';
+  readonly at: number;
+  readonly from: string;
+  readonly to: string;
+  readonly event: 'cut' | 'heal' | 'slow' | 'fast';
+  /** Set for `slow`: the link's rate, and the delay of each message in milliseconds. */
+  readonly bytesPerSecond?: number;
+  readonly delayMs?: number;
+}
+
 /** A replica has accepted a write or batch, and a crash no longer undoes that. */
 export interface AcceptEvent {
   readonly type: 'accept';
@@ -327,6 +339,7 @@ export type HistoryEvent =
   | ReadEvent
   | StateEvent
   | LifeEvent
+  | FaultEvent
   | GroupHistoryEvent
   | TransactionEvent
   | DeviceEvent;

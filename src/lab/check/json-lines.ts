@@ -16,7 +16,7 @@ export function formatLine(line: Header | HistoryEvent): string {
 const RECORD =
   '`barista sim --record FILE` records one; docs/internals/formats/recorded-history.md says how to record your own.';
 
-const OF_GROUP: ReadonlySet<string> = new Set(['groupChange', 'groupRead', 'transaction']);
+const OF_GROUP: ReadonlySet<string> = new Set(['fault', 'groupChange', 'groupRead', 'transaction']);
 /** The lines that only a complete history has. */
 const INNER: ReadonlySet<string> = new Set([
   'accept',

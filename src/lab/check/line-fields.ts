@@ -26,6 +26,7 @@ export type LineType =
   | 'read'
   | 'state'
   | 'life'
+  | 'fault'
   | 'unjudged'
   | 'groupChange'
   | 'groupRead'
@@ -150,6 +151,16 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
       incarnation: time,
       event: oneOf('start', 'end', 'retired', 'lost', 'absent'),
       disk: optional(name),
+    },
+  },
+  fault: {
+    fields: {
+      at: moment,
+      from: name,
+      to: name,
+      event: oneOf('cut', 'heal', 'slow', 'fast'),
+      bytesPerSecond: optional(time),
+      delayMs: optional(time),
     },
   },
   unjudged: { fields: { line: time, why: name } },

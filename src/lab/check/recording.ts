@@ -146,6 +146,7 @@ export class Recording {
         this.bases.take(event);
         break;
       case 'skip':
+      case 'fault':
       case 'unjudged':
         break;
       case 'revert':

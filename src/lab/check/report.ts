@@ -62,6 +62,8 @@ export interface Violation {
   readonly check: CheckName;
   /** Describes the violation, with the events concerned. */
   readonly message: string;
+  /** The request that shows it; absent if there is none. */
+  readonly request?: Pick<Step, 'begin' | 'replica'>;
 }
 
 /** The operation that breaks a session guarantee, and the write that it misses, if the history shows that. */
@@ -116,7 +118,9 @@ export class Findings {
     if (evidence !== undefined) this.onEvidence?.(check, evidence);
     const found = (this.#found.get(check) ?? 0) + 1;
     this.#found.set(check, found);
-    if (found <= VIOLATIONS_KEPT) this.#violations.push({ check, message: message() });
+    if (found > VIOLATIONS_KEPT) return;
+    const request = evidence && { begin: evidence.step.begin, replica: evidence.step.replica };
+    this.#violations.push({ check, message: message(), ...(request && { request }) });
   }
 
   /** Counts a case as excused, or as a violation if it has no excuse. */

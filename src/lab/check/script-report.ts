@@ -4,6 +4,8 @@ import type { GuaranteeName } from './history.js';
 /** The lines that are listed for one reason. */
 const LINES_SHOWN_MAX = 10;
 
+export const NOTHING_JUDGED = 'nothing was judged: the history has no read or write that a replica served';
+
 /** A command of a script that breaks a session guarantee. */
 export interface Anomaly {
   /** `causal` stands for all four together. */
@@ -53,7 +55,7 @@ export function describeScriptReport(report: ScriptReport): readonly string[] {
     ...anomalies.map((anomaly) => `line ${anomaly.line}: ${describeAnomaly(anomaly)}`),
     ...describeUnjudged(report),
     served === 0
-      ? 'nothing was judged: the history has no read or write that a replica served'
+      ? NOTHING_JUDGED
       : `${found} in ${formatCount(served)} ${served === 1 ? 'request' : 'requests'}${refusals}`,
   ];
 }

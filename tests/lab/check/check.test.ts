@@ -608,6 +608,7 @@ describe('the checkers, given a planted fault:', () => {
         check: 'read-your-writes',
         message:
           'the read of k by c, 2 to 2 ms, at a, which returned nothing: its client had written the put of k = "y" (c:1, stamped 2@b#1)',
+        request: { begin: 2, replica: 'a' },
       },
     ]);
   });

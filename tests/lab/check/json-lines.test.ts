@@ -45,7 +45,7 @@ function wrong(line: object | string): string {
 }
 
 const TYPES =
-  'session, write, read, state, life, unjudged, groupChange, groupRead, transaction, ' +
+  'session, write, read, state, life, fault, unjudged, groupChange, groupRead, transaction, ' +
   'deviceWrite, deviceResult, deviceMessage, deviceView, deviceLife, deviceContent, deviceStore';
 
 describe('a history as JSON lines', () => {

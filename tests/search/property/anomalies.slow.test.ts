@@ -87,6 +87,22 @@ test('the first anomaly is at the line that its guarantee refuses', LIMIT, async
   expect(met.size).toBe(4);
 });
 
+test('up to the first refusal, a run without guarantees has an anomaly just where they refuse', LIMIT, async () => {
+  const kinds = new Set();
+  const property = fc.asyncProperty(scriptsOf(PLAIN), fc.subarray(GUARANTEES), async (script, some) => {
+    const { anomalies } = await judged(script, ['--guarantees', 'none']);
+    const [first] = (await judged(script, ['--guarantees', 'causal'])).refusals;
+    expect(anomalies[0]?.line).toBe(first);
+    kinds.add(anomalies[0]?.guarantee);
+
+    const partial = await judged(script, ['--guarantees', some.join() || 'none']);
+    const lines = [...partial.refusals, ...partial.anomalies.map(({ line }) => line)];
+    expect(Math.min(...lines)).toBe(first ?? Infinity);
+  });
+  await fc.assert(property, RUNS);
+  expect(kinds).toContain('causal');
+});
+
 test('faults, clocks, compaction and devices cause no false violation', LIMIT, async () => {
   const property = fc.asyncProperty(
     scriptsOf([...PLAIN, ...PLAIN, ...ROUGH]),

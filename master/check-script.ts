@@ -23,7 +23,10 @@ const MISTAKES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'ERR_PRUNED',
   'ERR_GROUP',
   'ERR_OPTION',
+  'ERR_OVERLOADED',
 ]);
+
+export const NO_COMMAND = 'nothing was checked: the script has no command';
 
 const ignore = (): undefined => undefined;
 const DISCARDED: Output = { print: ignore, drained: ignore, flush: ignore };
@@ -42,13 +45,14 @@ const NOT_RUN: Verdict = {
 /**
  * Reports each mistake in a script that no `expect` line accounts for. It is a dry run on simulated replicas, without
  * sleeps and simulations, so the same code judges each line as in a real run. It starts no process and writes no file.
+ * Returns the number of commands.
  */
 export async function checkScript(
   source: ScriptSource,
   world: WorldName,
   options: ClusterOptions,
   report: (line: number, error: BaristaError) => void,
-): Promise<void> {
+): Promise<number> {
   const cluster = await openCluster(
     'simulated',
     { ...options, antiEntropyMs: null, checkerFor: async () => () => NOT_RUN },
@@ -56,7 +60,9 @@ export async function checkScript(
     (plain) => overlay(plain, { sleep: async () => undefined, ...(world === 'processes' && { simulation: null }) }),
   );
   const runner = new Runner(cluster, DISCARDED, ignore);
+  let commands = 0;
   runner.onChecked(({ line, error, expects }) => {
+    commands += 1;
     if (error === null || !MISTAKES.has(error.code)) return;
     if (!expects.some(({ matches, text }) => matches(error.code) && text.includes(error.code))) report(line, error);
   });
@@ -65,4 +71,5 @@ export async function checkScript(
   } finally {
     await cluster.close();
   }
+  return commands;
 }

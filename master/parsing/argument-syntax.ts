@@ -29,8 +29,16 @@ export function clockOffsetOf(text: string): number {
   throw new BaristaError('ERR_SYNTAX', `invalid clock offset ${quoted(text)}`, { advice });
 }
 
+/** Parses a list of guarantees, in which `causal` stands for all four. For an invalid one, returns why. */
+export function parseGuarantees(text: string): readonly Guarantee[] | string {
+  const chosen = parseChoices(text, [...GUARANTEES, 'causal']);
+  return typeof chosen === 'string'
+    ? chosen
+    : GUARANTEES.filter((it) => chosen.includes(it) || chosen.includes('causal'));
+}
+
 export function guaranteesOf(text: string): readonly Guarantee[] {
-  const chosen = parseChoices(text, GUARANTEES);
+  const chosen = parseGuarantees(text);
   if (typeof chosen !== 'string') return chosen;
   throw new BaristaError('ERR_SYNTAX', `invalid guarantees ${quoted(text)}`, { advice: chosen });
 }

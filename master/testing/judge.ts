@@ -1,4 +1,5 @@
 import type { BaristaError } from '../../src/base/errors.js';
+import { describeAnomaly } from '../../src/lab/check/script-report.js';
 import { breachOf, type Checked, expectsFailure } from '../output/expectations.js';
 import { diffOf, firstDifference } from './diff.js';
 import { idleLines } from './idle.js';
@@ -45,7 +46,10 @@ export function judge(script: TestScript, played: Played): readonly Failure[] {
   if (played.incidents.length > 0) return played.incidents.map((error) => failureOf(null, error));
   const { out, err } = script;
   const printed = new Set(played.failed.length === 0 ? [] : out);
+  const { violations = [], report } = played.judged ?? {};
   return [
+    ...violations.map(({ check, message }) => mistakeAt(null, `violation ${check}: ${message}`)),
+    ...(report?.anomalies ?? []).map((it) => mistakeAt(it.line, describeAnomaly(it))),
     ...played.failed.flatMap((checked) =>
       checked.unmet === null ? unexpected(script, checked, printed) : unmetBy(script, checked),
     ),
@@ -56,7 +60,8 @@ export function judge(script: TestScript, played: Played): readonly Failure[] {
     ...idleLines(script.lines, played.lastLine, failedLines(played)).map(({ line, message }) =>
       mistakeAt(line, message),
     ),
-  ];
+    // In a search for anomalies, a refusal is a guarantee at work.
+  ].filter(({ benign }) => benign !== 'refusal' || report === undefined);
 }
 
 const ACCEPT_WARNING = "If that is intended, list this line in the script's .err file.";

@@ -2,6 +2,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { BaristaError, toBaristaError } from '../../src/base/errors.js';
 import { formatCount } from '../../src/base/printable.js';
 import type { ScriptLine, ScriptSource } from '../../src/formats/script-source.js';
+import type { Violation } from '../../src/lab/check/report.js';
+import type { ScriptReport } from '../../src/lab/check/script-report.js';
 import type { Cluster, ClusterOptions } from '../cluster/cluster.js';
 import { openCluster, type WorldName } from '../cluster/open-cluster.js';
 import type { Output } from '../commands/command.js';
@@ -45,6 +47,8 @@ export interface Played {
   readonly log: string[];
   /** The last command that has completed. */
   lastLine: number;
+  /** Set if its history was judged (anomalies.ts). */
+  readonly judged?: { readonly report: ScriptReport; readonly violations: readonly Violation[] };
 }
 
 /** Runs a script on a cluster of its own. Never rejects, and resolves only when all its replicas have exited. */

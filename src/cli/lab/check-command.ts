@@ -40,7 +40,7 @@ its end. For a script, it also prints what barista master --anomalies does.
 
 Exit status:
   0  no violations
-  1  violations found
+  1  violations found, or nothing was judged
   2  the history cannot be read
 
 Examples:

@@ -18,6 +18,7 @@ import { formatExcused } from './sim-format.js';
 
 const SOUND = 0;
 const VIOLATED = 1;
+const UNJUDGED = 1;
 const UNREADABLE = 2;
 
 /** The maximum line length, in bytes. One line may contain a replica's whole store. */
@@ -45,7 +46,11 @@ export async function runCheck({ path, procedureFiles }: CheckRequest): Promise<
   Declare them before the client's first operation, for example ${line}
 `);
   }
-  return report.ok ? SOUND : VIOLATED;
+  if (!report.ok) return VIOLATED;
+  if (report.script === undefined ? report.checks.some(({ looked }) => looked > 0) : report.script.served > 0)
+    return SOUND;
+  process.stderr.write('barista: nothing was judged: no check found anything to examine in this history\n');
+  return UNJUDGED;
 }
 
 async function checkStream(stream: Readable, merges: Merges): Promise<Verdict> {

@@ -25,7 +25,7 @@ export async function runFailovers(
     isInterrupted = true;
   });
   let [seed, epochs, acknowledgements, violations] = [firstSeed, 0, 0, 0];
-  for (; seed < end && performance.now() < until && !isInterrupted; seed++) {
+  for (; seed < end && (seed === firstSeed || performance.now() < until) && !isInterrupted; seed++) {
     const history = playFailovers(seed, isSingle ? (line) => screen.print(line) : undefined);
     epochs += history.epochs;
     acknowledgements += history.acknowledgements;

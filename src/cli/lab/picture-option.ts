@@ -14,7 +14,7 @@ export function pictureOption(word: string | undefined, lines: string | undefine
   const path = outputPath(word);
   const extension = /\.(svg|html?)$/i.exec(path)?.[1]?.toLowerCase() ?? (isStream(path) ? 'svg' : undefined);
   if (extension === undefined) {
-    const advice = 'Use a name that ends in .svg, or in .html to step through the run.';
+    const advice = 'Use a name that ends in .svg or .html.';
     throw new BaristaError('ERR_OPTION', `unknown picture format: ${quoted(path)}`, { advice });
   }
   const format = extension === 'svg' ? 'svg' : 'html';

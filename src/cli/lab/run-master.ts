@@ -1,3 +1,4 @@
+import { statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Cluster, ClusterOptions } from '../../../master/cluster/cluster.js';
@@ -16,7 +17,7 @@ import { openResults, type ResultStream } from '../result-stream.js';
 import { GracefulShutdown } from '../server/graceful-shutdown.js';
 import { checkerFor } from './checker-for.js';
 import type { MasterRequest, ScriptOrigin } from './master-request.js';
-import { type Header, readHeader } from './script-header.js';
+import { type Header, readAhead, readHeader } from './script-header.js';
 import { checkSettings, type RunSettings, settingsOf } from './script-options.js';
 import type { ScriptRecord } from './script-record.js';
 
@@ -59,11 +60,18 @@ export async function runMaster(request: MasterRequest): Promise<void> {
     const isTyped = script.kind === 'terminal' && process.stdin.isTTY && request.check !== true;
     const folder = script.kind === 'file' ? dirname(script.path) : '.';
     const header = isTyped ? null : await readHeader(new ScriptBytes(readable(chunks)), folder);
+    const ahead = header && (await readAhead(header.body, script.kind === 'file' && statSync(script.path).isFile()));
+    if (ahead?.excess != null) {
+      report(ahead.excess.line, ahead.excess.error);
+      return 1;
+    }
+
     const { options = [], errors = [] } = header ?? {};
     for (const { line, error } of errors) report(line, error);
     const settings = options.length === 0 ? request : settingsOf([...options, ...request.given], request.cluster);
     checkSettings(settings);
-    if (header !== null && request.check === true) return check(header, settings, report);
+    if (header !== null && ahead !== null && request.check === true)
+      return check({ ...header, body: ahead.body }, settings, report);
     if (errors.length > 0) return 2;
 
     const picture = await openPicture(request, settings.cluster, options);
@@ -81,11 +89,11 @@ export async function runMaster(request: MasterRequest): Promise<void> {
     const cluster = await opening;
     unsaved.push(picture, record);
     let status = 0;
-    if (header === null) {
+    if (ahead === null) {
       await prompt(cluster, output, printError, newRunner);
     } else {
       const remark = (line: number, text: string): void => printError(`${locationOf(script, line)}: ${text}\n`);
-      status = await runScript(header.body, newRunner(cluster, output, report, remark), output);
+      status = await runScript(ahead.body, newRunner(cluster, output, report, remark), output);
     }
     await picture?.finish();
     if (record !== null && request.anomalies) status = Math.max(status, await record.report(picture));
@@ -105,13 +113,15 @@ export async function runMaster(request: MasterRequest): Promise<void> {
 
 /** Reports the mistakes of a script. Returns the exit status that they would cause. */
 async function check({ body, errors }: Header, { world, cluster }: RunSettings, report: Report): Promise<number> {
-  const { checkScript } = await import('../../../master/check-script.js');
+  const { checkScript, NO_COMMAND } = await import('../../../master/check-script.js');
   let status = errors.length > 0 ? 2 : 0;
-  await checkScript(body, world, cluster, (line, error) => {
+  const commands = await checkScript(body, world, cluster, (line, error) => {
     status = Math.max(status, error.code === 'ERR_UNKNOWN_COMMAND' ? 2 : 1);
     report(line, error);
   });
-  return status;
+  if (status > 0 || commands > 0) return status;
+  process.stderr.write(`barista: ${NO_COMMAND}\n`);
+  return 1;
 }
 
 async function openPicture(

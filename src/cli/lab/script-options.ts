@@ -1,8 +1,9 @@
 import { readFileSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { Command, CommanderError, Option } from 'commander';
+import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
 import type { ClusterOptions } from '../../../master/cluster/cluster.js';
 import type { WorldName } from '../../../master/cluster/open-cluster.js';
+import { parseGuarantees } from '../../../master/parsing/argument-syntax.js';
 import { PAUSED_TIMEOUT_MS } from '../../../master/worlds/patience.js';
 import { BaristaError } from '../../base/errors.js';
 import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee } from '../../kv/core/sessions/session.js';
@@ -10,7 +11,6 @@ import {
   duration,
   durationOrOff,
   historyOption,
-  listOf,
   oneOf,
   proceduresOption,
   retryWindowOption,
@@ -96,9 +96,9 @@ export function addScriptOptions(command: Command): readonly string[] {
     .addOption(
       new Option(
         '--guarantees <list>',
-        `the session guarantees, comma-separated: ${GUARANTEES.join(', ')}; or none, or all`,
+        `the session guarantees, comma-separated: ${GUARANTEES.join(', ')}; or none, or all, also named causal`,
       )
-        .argParser(listOf(GUARANTEES))
+        .argParser(guaranteeList)
         .default(DEFAULT_GUARANTEES, DEFAULT_GUARANTEES.join(',')),
     )
     .option('--durable', 'store replica data in a temporary directory, so that restartServer works')
@@ -118,6 +118,12 @@ export function addScriptOptions(command: Command): readonly string[] {
     );
   }
   return words;
+}
+
+function guaranteeList(text: string): readonly Guarantee[] {
+  const chosen = parseGuarantees(text);
+  if (typeof chosen === 'string') throw new InvalidArgumentError(chosen);
+  return chosen;
 }
 
 /** Throws ERR_OPTION if the words are not valid options. `given` has them in a normal form. */

@@ -27,6 +27,13 @@ export function formatSummary(
   ];
 }
 
+export const NO_OPERATION = 'nothing was judged: no client made a request; raise --hours, --minutes or --clients';
+
+/** False if the runs had no request, so that they prove nothing. */
+export function hasJudged({ operations }: Totals): boolean {
+  return sum(operations) > 0;
+}
+
 export type Totals = Pick<
   Verdict,
   'virtualMs' | 'operations' | 'faults' | 'checked' | 'excused' | 'excuses' | 'reached'

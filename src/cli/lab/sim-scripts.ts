@@ -61,9 +61,22 @@ function shortened(comment: string): string {
 }
 
 /** Returns the command line that runs this seed. */
-function commandLine(
+export function commandLine(
   seed: number,
-  { replicas, clients, devices = 0, hours, thinkMs, reads, faults, limits, procedureFiles, progress }: SimWorld,
+  {
+    replicas,
+    clients,
+    devices = 0,
+    hours,
+    thinkMs,
+    reads,
+    faults,
+    limits,
+    procedureFiles,
+    progress,
+    group,
+    sql,
+  }: SimWorld,
 ): string {
   if (progress === true) return `barista sim --seed ${seed} --progress`;
   const named = typeof faults === 'string' ? faults : faults.join(',');
@@ -72,5 +85,6 @@ function commandLine(
   const reading = typeof reads === 'number' ? ` --read-share ${reads}` : '';
   const sizes = `--replicas ${replicas} --clients ${clients}${devices === 0 ? '' : ` --devices ${devices}`} --hours ${hours}${thinking}${reading}`;
   const limited = limits === 'small' ? ' --small-limits' : '';
-  return `barista sim --seed ${seed} ${sizes} --faults ${named}${limited}${merging}`;
+  const grouped = `${(group ?? 'none') === 'none' ? '' : ` --order ${group}`}${sql === 'on' ? ' --sql' : ''}`;
+  return `barista sim --seed ${seed} ${sizes} --faults ${named || 'none'}${limited}${grouped}${merging}`;
 }

@@ -1,6 +1,6 @@
 import { hashText } from '../../base/hash.js';
 import { formatCount, printable } from '../../base/printable.js';
-import { addTotals, formatDuration, formatSummary, NO_TOTALS } from './sim-format.js';
+import { addTotals, formatDuration, formatSummary, hasJudged, NO_OPERATION, NO_TOTALS } from './sim-format.js';
 import type { SimSearchRequest } from './sim-request.js';
 import { INTERRUPTED_STATUS, type SimScreen } from './sim-screen.js';
 import { writeScript } from './sim-scripts.js';
@@ -60,7 +60,10 @@ class Search {
     for (const line of formatSummary(this.#totals, realMs, this.#checkMs, (user + system) / 1000))
       this.#screen.print(line);
     if (failed.length > 0) return 1;
-    return this.#stopped ? INTERRUPTED_STATUS : 0;
+    if (this.#stopped) return INTERRUPTED_STATUS;
+    if (hasJudged(this.#totals)) return 0;
+    this.#screen.print(NO_OPERATION);
+    return 1;
   }
 
   #take(): number | null {

@@ -6,6 +6,8 @@ import type { Plan } from '../../lab/sim/plan.js';
 import { replicasOf } from '../../lab/sim/plan-names.js';
 import { writeSettings } from '../../lab/sim/script.js';
 import { shrink } from '../../lab/sim/shrink.js';
+import { TimelineObserver } from '../../lab/sim/timeline/observer.js';
+import type { Timeline } from '../../lab/sim/timeline/timeline.js';
 import type { PlanChecker, Verdict, Violation } from '../../lab/sim/verdict.js';
 import { HistoryFile } from './history-file.js';
 import type { Merging } from './sim-merging.js';
@@ -18,6 +20,8 @@ export interface SimTask {
   /** The file for the recorded history; null: none. */
   readonly historyFile: string | null;
   readonly shrinking: ShrinkLimits;
+  /** True to record the timeline of the run. */
+  readonly isTraced?: boolean;
 }
 
 /** The progress of a task. */
@@ -32,6 +36,8 @@ export interface SimResult {
   /** The settings drawn from the seed, in script syntax. */
   readonly settings: string;
   readonly verdict: Verdict;
+  /** Absent unless the task asked for it. */
+  readonly timeline?: Timeline;
   readonly realMs: number;
   /** The part of that time that the checks took. */
   readonly checkMs: number;
@@ -70,10 +76,12 @@ export function runTask(task: SimTask, tools: SimTools): SimResult {
   const { procedures, samples } = tools.merging;
   const plan = tools.makePlan(seed, world, samples);
   const history = historyFile === null ? null : new HistoryFile(historyFile);
+  const observer = task.isTraced === true ? new TimelineObserver(plan) : undefined;
   let ran = began;
   const verdict = tools.judge(plan, {
     checksum,
     procedures,
+    timeline: observer,
     onRan: () => {
       ran = tools.now();
     },
@@ -87,7 +95,17 @@ export function runTask(task: SimTask, tools: SimTools): SimResult {
   const settings = writeSettings(plan).join(' ');
   const sizes = world.progress ? { replicas: replicasOf(plan).length, clients: plan.clients.length } : world;
   const { replicas, clients } = sizes;
-  return { seed, replicas, clients, settings, verdict, realMs: ended - began, checkMs: ended - ran, failure };
+  const times = { realMs: ended - began, checkMs: ended - ran };
+  return {
+    seed,
+    replicas,
+    clients,
+    settings,
+    verdict,
+    failure,
+    ...times,
+    ...(observer && { timeline: observer.timeline }),
+  };
 }
 
 /** Shrinks a plan as long as the same check fails. */

@@ -41,7 +41,7 @@ const SETTING_MEANINGS: Readonly<Record<Exclude<keyof Plan, 'replicas' | 'client
   progressFromMs: 'from this time on, writes must become readable as fast as the links allow, despite the faults',
   durationMs: 'the time at which all faults end; the replicas must then converge',
   replica: 'a replica that exists from the start',
-  client: 'a client and its session guarantees, comma-separated, or none',
+  client: 'a client and its session guarantees, comma-separated; or none, or causal',
   device: 'a device with one tab, which syncs and follows nothing yet; its keys begin with d/',
   tries: 'the maximum number of replicas that the client tries',
   links: 'only the links that follow; without it all replicas are linked',

@@ -14,6 +14,7 @@ export interface TestRequest {
   readonly given: readonly string[];
   readonly update?: true;
   readonly check?: true;
+  readonly anomalies?: true;
   /** The number of schedules for each script. */
   readonly explore?: number;
   readonly reporter: 'text' | 'junit' | 'tap';
@@ -34,6 +35,7 @@ Examples:
   barista test examples/bayou
   barista test --world simulated --reporter junit scripts > report.xml
   barista test --explore 200 scripts/checkout.txt
+  barista test --anomalies --explore 200 scripts/checkout.txt
 
 \`barista help scripts\` describes scripts and their expectations.`;
 
@@ -59,6 +61,12 @@ export function addTestCommand(program: Command, run: (request: TestRequest) => 
       )
         .argParser(count(SCHEDULES_MAX))
         .conflicts('update'),
+    )
+    .addOption(
+      new Option('--anomalies', 'also fail each request that a session guarantee would have refused').conflicts([
+        'update',
+        'check',
+      ]),
     )
     .addOption(
       new Option('--reporter <format>', 'text, junit or tap')

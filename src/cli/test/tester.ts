@@ -1,6 +1,8 @@
-import { checkScript } from '../../../master/check-script.js';
+import { checkScript, NO_COMMAND } from '../../../master/check-script.js';
+import { ScriptSize } from '../../../master/parsing/script-size.js';
 import { Drawing, rangeAround } from '../../../master/picture/drawing.js';
 import type { LineRange } from '../../../master/picture/recording.js';
+import { playForAnomalies } from '../../../master/testing/anomalies.js';
 import { type Counterexample, explore } from '../../../master/testing/explore.js';
 import { idleCompactions, idleOptions, withoutIdle } from '../../../master/testing/idle.js';
 import { type Failure, failedLines, failureOf, firstLineOf, judge, mistakeAt } from '../../../master/testing/judge.js';
@@ -12,6 +14,7 @@ import { hasChecks, linesWith } from '../../../master/testing/test-script.js';
 import { toBaristaError } from '../../base/errors.js';
 import { formatCount } from '../../base/printable.js';
 import type { ScriptLine } from '../../formats/script-source.js';
+import { describeUnjudged, NOTHING_JUDGED } from '../../lab/check/script-report.js';
 import { checkerFor } from '../lab/checker-for.js';
 import { checkSettings, type RunSettings, settingsOf, withPathsFrom } from '../lab/script-options.js';
 import { FailureFolder } from './failure-folder.js';
@@ -40,6 +43,12 @@ export class Tester {
     const settings = this.#settingsOf(script, []);
     checkSettings(settings);
     const { lines, options, optionErrors } = script;
+    const size = new ScriptSize();
+    for (const line of lines) {
+      const excess = size.take(line);
+      if (excess !== null) return { status: 'failed', failures: [failureOf(line.number, excess)], notes: [] };
+    }
+
     const idle = idleOptions(lines, [...options, ...this.#request.given], settings.cluster);
     // The command line applies to many scripts, so an option is a mistake only if the script alone makes it idle.
     const own = idleOptions(lines, options, settingsOf(options, {}).cluster).filter((it) => idle.includes(it));
@@ -78,13 +87,18 @@ export class Tester {
         ),
       );
     }
-    if (!isChecked) {
+    const report = played.judged?.report;
+    const unjudged = report === undefined ? [] : [...describeUnjudged(report)];
+    if (report?.served === 0) unjudged.push(NOTHING_JUDGED);
+    if (!isChecked && report?.served === 0) return { status: 'unchecked', failures: [], notes: unjudged };
+    if (!isChecked && report === undefined) {
       const advice =
         played.output.length > 0 ? 'add expect lines, or create its .out file with --update' : 'it prints nothing';
       return { status: 'unchecked', failures: [], notes: [`nothing to check: ${advice}`] };
     }
-    if (this.#request.explore !== undefined) return this.#explore(script, settings, played, this.#request.explore);
-    return { status: 'passed', failures: [], notes: [] };
+    if (this.#request.explore === undefined) return { status: 'passed', failures: [], notes: unjudged };
+    const explored = await this.#explore(script, settings, played, this.#request.explore);
+    return { ...explored, notes: [...explored.notes, ...unjudged] };
   }
 
   async #check(
@@ -94,7 +108,7 @@ export class Tester {
   ): Promise<Verdict> {
     const failures = [...invalid];
     const expected = new Set(err);
-    await checkScript(
+    const commands = await checkScript(
       sourceOf(lines, () => this.#stop.aborted),
       world,
       cluster,
@@ -102,6 +116,7 @@ export class Tester {
         if (!expected.has(`${line}: ${error.code}`)) failures.push(failureOf(line, error));
       },
     );
+    if (failures.length === 0 && commands === 0) return { status: 'unchecked', failures, notes: [NO_COMMAND] };
     return { status: failures.length === 0 ? 'passed' : 'failed', failures, notes: [], isComplete: true };
   }
 
@@ -173,7 +188,7 @@ export class Tester {
   }
 
   #play(lines: readonly ScriptLine[], { world, cluster }: RunSettings, drawing?: Drawing): Promise<Played> {
-    return play(lines, {
+    return (this.#request.anomalies === true ? playForAnomalies : play)(lines, {
       world,
       cluster: { ...cluster, checkerFor },
       timeLimitMs: this.#request.timeLimit,

@@ -31,11 +31,11 @@ const WRITE_BYTES = 60;
 
 /**
  * Ends all faults, starts every replica, and runs until they converge. Wrong clocks stay wrong. Returns the number of
- * rounds; null if it took too many.
+ * rounds; null if it took too many. `onEnd` is called as soon as that is known.
  */
-export function converge(world: World, plan: Plan): number | null {
-  const { scheduler, recorder, network } = world;
-  network.calm();
+export function converge(world: World, plan: Plan, onEnd?: (hasAgreed: boolean) => void): number | null {
+  const { scheduler, recorder } = world;
+  world.links.calm();
   world.endDoubles();
   for (const machine of world.machines.values()) healMachine(world, machine);
   for (const machine of world.machines.values()) world.startOnOwn(machine);
@@ -53,6 +53,7 @@ export function converge(world: World, plan: Plan): number | null {
     round = Math.round((scheduler.now - begun) / plan.antiEntropyMs);
     const wrong = divergence(world);
     if (wrong === null && world.operatorActedAt < scheduler.now) {
+      onEnd?.(true);
       for (const machine of world.machines.values()) machine.keepPower();
       settleDevices(world, plan);
       for (const client of world.clients.values()) client.probe();
@@ -67,6 +68,7 @@ export function converge(world: World, plan: Plan): number | null {
     }
     const max = roundsMax(world, plan);
     if (round >= max || scheduler.now > healedAt + OPERATOR_MS_MAX + max * plan.antiEntropyMs) {
+      onEnd?.(false);
       recorder.failed(`no agreement after ${round} rounds: ${wrong}`);
       return null;
     }

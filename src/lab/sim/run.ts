@@ -8,6 +8,7 @@ import type { Plan } from './plan.js';
 import type { OperationCounts } from './recorder.js';
 import type { SimDatabases } from './sqlite/sim-databases.js';
 import { settleDatabases } from './sqlite/sql-end.js';
+import type { TimelineObserver } from './timeline/observer.js';
 import { World } from './world.js';
 
 /** The most events between two actions of the plan. More indicate a livelock. */
@@ -28,6 +29,8 @@ export interface RunPorts {
   readonly sink?: (event: HistoryEvent) => void;
   /** Called every virtual minute with the virtual time. */
   readonly onMinute?: (virtualMs: number) => void;
+  /** Records the timeline of the run. */
+  readonly timeline?: TimelineObserver | undefined;
   /** Makes the SQL databases of a disk. A plan with `sql` needs it. */
   readonly makeDatabases?: ((seed: number) => SimDatabases) | undefined;
 }
@@ -56,9 +59,14 @@ export interface RunResult {
 
 /** Runs a plan to its end. The same plan always gives the same run. */
 export function runPlan(plan: Plan, ports: RunPorts): RunResult {
-  const { checksum, procedures = new DeterminismChecker(), sink = () => undefined } = ports;
+  const { checksum, procedures = new DeterminismChecker(), timeline } = ports;
+  const sink = (event: HistoryEvent): void => {
+    ports.sink?.(event);
+    timeline?.take(event);
+  };
   const world = new World(plan, { checksum, procedures, sink, makeDatabases: ports.makeDatabases });
   const { scheduler, recorder } = world;
+  timeline?.begin(world);
   const moments = momentsOf(plan);
   let nextMinute = MINUTE_MS;
   const advance = (to: number): void => {
@@ -72,10 +80,11 @@ export function runPlan(plan: Plan, ports: RunPorts): RunResult {
   for (const { at, action } of plan.actions) {
     if (at > scheduler.now) advance(at);
     world.do(action);
+    if (!('client' in action || 'device' in action)) timeline?.changed();
   }
   advance(plan.durationMs);
   world.routines.endAll();
-  const rounds = converge(world, plan);
+  const rounds = converge(world, plan, (hasAgreed) => timeline?.end(hasAgreed));
   if (rounds !== null) world.progress?.end();
   settleGroup(world);
   if (plan.sql === 'on') settleDatabases(world);

@@ -101,12 +101,14 @@ export function flag(yes: string, no: string): Form<boolean> {
   };
 }
 
-/** The form of a set of known words with commas between, or `none`. */
-export function subset<const T extends string>(usage: string, choices: readonly T[]): Form<readonly T[]> {
-  const what = `"none", or a comma-separated list of ${choices.join(', ')}`;
+/** The form of a set of known words with commas between, or `none`. The word `all` stands for all of them. */
+export function subset<const T extends string>(usage: string, choices: readonly T[], all: string): Form<readonly T[]> {
+  const what = `"none", "${all}", or a comma-separated list of ${choices.join(', ')}`;
   const parse = (written: string): readonly T[] | undefined => {
     if (written === 'none') return [];
-    const names = written.split(',');
+    const names = [
+      ...new Set(written.split(',').flatMap((name): readonly string[] => (name === all ? choices : [name]))),
+    ];
     const chosen = names.map((name) => choices.find((known) => known === name)).filter((known) => known !== undefined);
     return chosen.length === names.length ? chosen : undefined;
   };

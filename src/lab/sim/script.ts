@@ -5,7 +5,7 @@ import { GUARANTEES } from '../../kv/core/sessions/session.js';
 import { ACTION, CLIENT, DISK_FAULT, MS, REPLICA } from './actions.js';
 import { DEVICE } from './device/actions.js';
 import { GROUP_ORDERS, type Plan, type PlannedAction } from './plan.js';
-import { namesOf, unknownIdIn } from './plan-names.js';
+import { namesOf, replicasOf, unknownIdIn } from './plan-names.js';
 import {
   choice,
   type Form,
@@ -19,6 +19,7 @@ import {
   WordReader,
   whole,
 } from './script-forms.js';
+import { checkCount } from './script-limits.js';
 
 /*
  * A plan as lines of a script, which the master runs:
@@ -65,7 +66,7 @@ const DEFAULTS: Settings = {
   durationMs: 60_000,
 };
 
-const GUARANTEE_LIST = subset('GUARANTEES', GUARANTEES);
+const GUARANTEE_LIST = subset('GUARANTEES', GUARANTEES, 'causal');
 const TRIES = whole('TRIES', 1);
 const LINK = pair(text('REPLICA1', checkId), text('REPLICA2', checkId));
 const NO_LINKS = choice('none');
@@ -153,6 +154,7 @@ export class PlanScript {
     let plan = this.#plan;
     do plan = withSetting(plan, words);
     while (!words.isAtEnd);
+    checkSize(plan.replicas.length, plan);
     this.#plan = plan;
   }
 
@@ -175,6 +177,7 @@ export class PlanScript {
       const advice = 'Declare one first: simulate replica REPLICA';
       throw new BaristaError('ERR_UNKNOWN_ID', 'the simulation has no replica', { advice });
     }
+    checkSize(new Set(replicasOf(plan)).size, plan);
     const known = namesOf(plan);
     for (const { at, action } of plan.actions) {
       const unknownId = unknownIdIn(action, known);
@@ -183,6 +186,11 @@ export class PlanScript {
     for (const id of plan.links?.flat() ?? []) if (!known.has(id)) throw unknownIdError(id, 'link: ');
     return plan;
   }
+}
+
+function checkSize(replicas: number, { clients, devices = [] }: Plan): void {
+  const wrong = checkCount('replicas', replicas) ?? checkCount('clients', clients.length + devices.length);
+  if (wrong !== null) throw wrong;
 }
 
 function withSetting(plan: Plan, words: WordReader): Plan {

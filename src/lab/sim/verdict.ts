@@ -7,6 +7,7 @@ import type { Header, HistoryEvent } from '../check/history.js';
 import type { CheckReport } from '../check/report.js';
 import { DeterminismChecker, mergesOf } from './merging.js';
 import type { Plan } from './plan.js';
+import { replicasOf } from './plan-names.js';
 import { type RunPorts, type RunResult, runPlan } from './run.js';
 import { SIM_LIMITS } from './small-limits.js';
 
@@ -18,6 +19,8 @@ export interface Violation {
   readonly message: string;
   /** The number of violations of this kind. */
   readonly count: number;
+  /** The virtual time and the replica of the first one, as far as they are known. Set only in a run with a timeline. */
+  readonly place?: { readonly at?: number; readonly replica?: string };
 }
 
 export type Counts = Readonly<Record<string, number>>;
@@ -52,6 +55,7 @@ export interface CheckPorts {
   readonly onHistory?: (line: Header | HistoryEvent) => void;
   readonly onMinute?: (virtualMs: number) => void;
   readonly makeDatabases?: RunPorts['makeDatabases'];
+  readonly timeline?: RunPorts['timeline'];
   /** Called when the plan has run, before the final checks. */
   readonly onRan?: () => void;
 }
@@ -71,7 +75,15 @@ const CRASHED = {
 };
 
 export const checkPlan: PlanChecker = (plan, ports) => {
-  const { checksum, procedures = new DeterminismChecker(), onHistory, onMinute, onRan, makeDatabases } = ports;
+  const {
+    checksum,
+    procedures = new DeterminismChecker(),
+    onHistory,
+    onMinute,
+    onRan,
+    makeDatabases,
+    timeline,
+  } = ports;
   const { tombstonesMax, aloneWritesMax, trailBytesMax } = SIM_LIMITS[plan.limits].core;
   const header: Header = {
     type: 'history',
@@ -95,7 +107,14 @@ export const checkPlan: PlanChecker = (plan, ports) => {
   let run: RunResult;
   let report: CheckReport;
   try {
-    run = runPlan(plan, { checksum, procedures, sink, makeDatabases, ...(onMinute === undefined ? {} : { onMinute }) });
+    run = runPlan(plan, {
+      checksum,
+      procedures,
+      sink,
+      makeDatabases,
+      timeline,
+      ...(onMinute === undefined ? {} : { onMinute }),
+    });
     onRan?.();
     report = checker.report();
   } catch (thrown) {
@@ -104,6 +123,7 @@ export const checkPlan: PlanChecker = (plan, ports) => {
     const message = isMistake ? `${thrown.stack}` : messageOf(thrown);
     return { ...CRASHED, violations: [{ check: slugOf(messageOf(thrown)), message, count: 1 }] };
   }
+  const violations = violationsIn(run, report);
   return {
     hash: run.hash,
     virtualMs: run.virtualMs,
@@ -114,7 +134,7 @@ export const checkPlan: PlanChecker = (plan, ports) => {
     excused: Object.fromEntries(report.checks.map(({ check, excused }) => [check, excused])),
     excuses: report.excuses,
     ...(plan.progressFromMs !== undefined && { reached: Object.fromEntries(run.reached) }),
-    violations: violationsIn(run, report),
+    violations: timeline === undefined ? violations : violations.map((it) => withPlace(it, plan, report)),
   };
 };
 
@@ -128,6 +148,16 @@ function violationsIn({ failures }: RunResult, { checks, violations }: CheckRepo
   }
   for (const { check, message } of violations) if (!firsts.has(check)) firsts.set(check, message);
   return Array.from(firsts, ([check, message]) => ({ check, message, count: counts.get(check) ?? 1 }));
+}
+
+/** Adds the place of the request that shows the violation. Without one, the message names the time and the replica first. */
+function withPlace(violation: Violation, plan: Plan, { violations }: CheckReport): Violation {
+  const request = violations.find(({ check }) => check === violation.check)?.request;
+  const message = violation.message.replace(/"(?:[^"\\]|\\.)*"/g, '');
+  const at = request?.begin ?? Number(/(\d+)(?: to \S+)? ms\b/.exec(message)?.[1]);
+  const replicas = new Set(replicasOf(plan));
+  const replica = request?.replica ?? message.split(/[\s,:;()#]+/).find((word) => replicas.has(word));
+  return { ...violation, place: { ...(Number.isFinite(at) && { at }), ...(replica !== undefined && { replica }) } };
 }
 
 const SLUG_WORDS_MAX = 6;

@@ -14,6 +14,7 @@ import { expectedCodes } from './expected-codes.js';
 import { ExpiryCheck } from './expiry-check.js';
 import { GroupObserver } from './group/observer.js';
 import { drawLimits, GroupOperator } from './group/operator.js';
+import { LinkFaults } from './link-faults.js';
 import { stateOf } from './machine-state.js';
 import { Network } from './network.js';
 import type { Plan } from './plan.js';
@@ -52,6 +53,7 @@ export class World {
   readonly scheduler = new Scheduler();
   readonly recorder: Recorder;
   readonly network: ReplicaNetwork;
+  readonly links: LinkFaults;
   readonly machines = new Map<string, SimMachine>();
   readonly clients = new Map<string, SimClient>();
   readonly routines = new Routines(this.scheduler, (action) => this.do(action));
@@ -89,6 +91,7 @@ export class World {
     this.#random = seededRandom(plan.seed);
     this.recorder = new Recorder(this.scheduler, ports.sink);
     this.network = new Network(REPLICA_CALLS, this.scheduler, seededRandom(plan.seed + 1), this.recorder);
+    this.links = new LinkFaults(this.network);
     this.#expected = expectedCodes(plan);
     const meetings = plan.actions.map(({ action }) => action).filter((action) => action.kind === 'meet');
     this.#unmade = new Set(meetings.map(({ from, to }) => nameLink(from, to)));
@@ -331,19 +334,18 @@ export class World {
   }
 
   #onUnfinished(sender: string): void {
-    const { network, scheduler } = this;
+    const { links, scheduler } = this;
     const stranding = this.#stranding.get(sender);
     if (stranding === undefined || --stranding.left > 0 || scheduler.now >= this.#plan.durationMs) return;
     this.#stranding.delete(sender);
     this.recorder.fault('cut-transfer');
 
-    const own = network.host(sender);
-    const ways = this.peersOf(sender).flatMap(({ host }) => [[own, host] as const, [host, own] as const]);
+    const ways = this.peersOf(sender).flatMap(({ id }) => [[sender, id] as const, [id, sender] as const]);
     scheduler.after(0, () => {
-      for (const [from, to] of ways) network.cut(from, to);
+      for (const [from, to] of ways) links.cut(from, to);
     });
     scheduler.after(stranding.forMs, () => {
-      for (const [from, to] of ways) network.wire(from, to).isCut = false;
+      for (const [from, to] of ways) links.heal(from, to);
     });
   }
 
@@ -360,7 +362,7 @@ export class World {
   #actOnNetwork(
     action: Extract<Action, { kind: 'cut' | 'mend' | 'clog' | 'pace' | 'silence' | 'mute' | 'weather' }>,
   ): void {
-    const { network } = this;
+    const { network, links } = this;
     if (action.kind === 'weather') {
       network.conditions = action.weather;
     } else if (action.kind === 'mute') {
@@ -368,12 +370,11 @@ export class World {
     } else {
       const from = network.host(action.from);
       const to = network.host(action.to);
-      const wire = network.wire(from, to);
-      if (action.kind === 'cut') network.cut(from, to);
-      else if (action.kind === 'mend') wire.isCut = false;
+      if (action.kind === 'cut') links.cut(from.name, to.name);
+      else if (action.kind === 'mend') links.heal(from.name, to.name);
       else if (action.kind === 'silence') network.silence(from, to);
-      else if (action.kind === 'pace') wire.pace = action.bytesPerSecond === 0 ? null : action;
-      else wire.clog(action.forMs);
+      else if (action.kind === 'pace') links.slow(from.name, to.name, action.bytesPerSecond === 0 ? null : action);
+      else network.wire(from, to).clog(action.forMs);
     }
   }
 

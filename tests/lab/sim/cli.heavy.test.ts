@@ -62,7 +62,7 @@ const SMALL = '--replicas 3 --clients 4 --hours 0.02 --faults crash,connection-b
 
 describe('the arguments of barista sim', () => {
   it('select one seed, unless they select a search', async () => {
-    const onFailure = { out: 'tests/lab/sim/seeds', shrinking: { runsMax: 1000, minutesMax: 10 } };
+    const onFailure = { out: 'barista-failures', shrinking: { runsMax: 1000, minutesMax: 10 } };
     expect((await asked()).requests).toEqual([
       {
         kind: 'run',

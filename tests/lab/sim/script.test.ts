@@ -82,7 +82,7 @@ describe('a plan as a script', () => {
     ['simulate client 1 none', 'ERR_DUPLICATE_ID: 1 is already declared'],
     [
       'simulate client d read-my-writes',
-      'ERR_SYNTAX: client CLIENT GUARANTEES: "read-my-writes" is not "none", or a comma-separated list of',
+      'ERR_SYNTAX: client CLIENT GUARANTEES: "read-my-writes" is not "none", "causal", or a comma-separated list of',
     ],
     ['simulate tries d 1', 'ERR_UNKNOWN_ID: the simulation has no replica or client d'],
     ['simulate replica ""', 'ERR_INVALID_ID: the id is empty'],

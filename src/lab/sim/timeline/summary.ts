@@ -1,0 +1,65 @@
+import { formatCount } from '../../../base/printable.js';
+import { duration } from '../../report/units.js';
+import type { Lane, Partition, Requests, Timeline } from './timeline.js';
+
+/** The most replicas of one side that are named. */
+const NAMED_MAX = 5;
+
+/** Returns what a timeline shows in four lines, as `barista sim --help` documents them. */
+export function summarize(timeline: Timeline): readonly string[] {
+  return [partitionsOf(timeline), servedIn(timeline), largestLagOf(timeline), timeToAgreeIn(timeline)];
+}
+
+/** Formats a virtual time as `M:SS`, or `H:MM:SS`. */
+export function clockTime(ms: number): string {
+  const seconds = Math.floor(ms / 1_000);
+  const [hours, minutes] = [Math.floor(seconds / 3_600), Math.floor(seconds / 60) % 60];
+  const two = (number: number): string => String(number).padStart(2, '0');
+  return `${hours === 0 ? minutes : `${hours}:${two(minutes)}`}:${two(seconds % 60)}`;
+}
+
+export function nameSide(ids: readonly string[]): string {
+  return ids.length > NAMED_MAX ? `${ids.length} replicas` : ids.join(' ');
+}
+
+/** Returns the first moment at which the replica lacked most writes, and their number. */
+export function peakOf({ lag }: Lane): readonly [at: number, writes: number] {
+  return lag.reduce((peak, next) => (next[1] > peak[1] ? next : peak), [0, 0]);
+}
+
+function partitionsOf({ partitions }: Timeline): string {
+  const lengthOf = ({ from, to }: Partition): number => to - from;
+  const [longest] = partitions.toSorted((a, b) => lengthOf(b) - lengthOf(a));
+  if (longest === undefined) return 'partitions none';
+  const { sides, from } = longest;
+  const named = sides.length > NAMED_MAX ? `${sides.length} sides` : sides.map(nameSide).join(' | ');
+  return `partitions ${formatCount(partitions.length)}, the longest ${duration(lengthOf(longest))} from ${clockTime(from)}: ${named}`;
+}
+
+function servedIn({ during, outside }: Timeline): string {
+  const totalOf = ({ served, refused, failed }: Requests): number => served + refused + failed;
+  // Rounded down, so that 100 % means all.
+  const share = (it: Requests): string =>
+    `${Math.floor((1_000 * it.served) / totalOf(it)) / 10} % of ${formatCount(totalOf(it))} requests`;
+  const unserved = `${formatCount(during.refused)} refused, ${formatCount(during.failed)} failed`;
+  const parts = [
+    ...(totalOf(during) === 0 ? [] : [`${share(during)} during partitions (${unserved})`]),
+    ...(totalOf(outside) === 0 ? [] : [`${share(outside)} outside partitions`]),
+  ];
+  return `served ${parts.join(', ') || 'no requests'}`;
+}
+
+function largestLagOf({ lanes }: Timeline): string {
+  const [lane] = lanes.toSorted((a, b) => peakOf(b)[1] - peakOf(a)[1]);
+  const [at, writes] = lane === undefined ? [0, 0] : peakOf(lane);
+  if (writes === 0) return 'largest lag 0 writes';
+  return `largest lag ${formatCount(writes)} ${writes === 1 ? 'write' : 'writes'}, which ${lane?.replica} lacked at ${clockTime(at)}`;
+}
+
+function timeToAgreeIn({ agreedAt, durationMs, partitions }: Timeline): string {
+  if (agreedAt === null) return 'agreed never';
+  const waits = partitions.flatMap(({ to, caughtUpAt }) => (caughtUpAt === null ? [] : caughtUpAt - to));
+  const longestMs = waits.reduce((a, b) => Math.max(a, b), 0);
+  const healed = waits.length === 0 ? '' : `; catching up after a partition took up to ${duration(longestMs)}`;
+  return `agreed ${duration(agreedAt - durationMs)} after faults and requests ended at ${clockTime(durationMs)}${healed}`;
+}

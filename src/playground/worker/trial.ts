@@ -43,8 +43,10 @@ export async function tryUnder(script: TestScript, schedule: Schedule, drawing?:
     drawing,
     history,
   });
-  const { violations, script: report } = await history.judge();
-  const { anomalies } = report;
+  const { violations, script: whole } = await history.judge();
+  // A lesson is about one guarantee. A missing write on another key, which no result shows, would distract from it.
+  const anomalies = whole.anomalies.filter(({ guarantee, isVisible }) => guarantee !== 'causal' || isVisible);
+  const report = { ...whole, anomalies };
   drawing?.mark(anomalies);
 
   const kindOf = ({ benign, isUpdatable, line }: Failure): Problem['kind'] => {

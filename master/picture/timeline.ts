@@ -1,6 +1,6 @@
 import { formatCount } from '../../src/base/printable.js';
 import { duration } from '../../src/lab/report/units.js';
-import { clockTime, nameSide, peakOf, summarize } from '../../src/lab/sim/timeline/summary.js';
+import { clockTime, nameSide, nameSides, peakOf, summarize } from '../../src/lab/sim/timeline/summary.js';
 import type { Band, Lane, Span, Tally, Timeline } from '../../src/lab/sim/timeline/timeline.js';
 import type { Violation } from '../../src/lab/sim/verdict.js';
 import type { PictureFormat } from './drawing.js';
@@ -18,7 +18,7 @@ const RIGHT = 1_090;
 const LINE = 17;
 const ROW = 22;
 /** All lanes together are this high, as long as each is within its own limits. */
-const LANES_HEIGHT = 380;
+const LANES_HEIGHT = 360;
 const LANE_HEIGHTS = { least: 36, most: 110 };
 /** The strips of a lane, above and below its lag. */
 const STRIP = 7;
@@ -124,9 +124,10 @@ class TimelineDrawing {
     this.#write('command', title);
     if (violations.length === 0 && hasJudged) this.#write('sync command', 'ok: every guarantee held');
     else if (violations.length === 0) this.#write('bad command', 'nothing was judged');
-    for (const [i, { check, message, count }] of violations.slice(0, VIOLATIONS_MAX).entries()) {
-      const first = count > 1 ? `, the first of ${formatCount(count)}` : '';
-      this.#write('bad command', `violation ${i + 1}: ${check}${first}: ${message}`);
+    for (const [i, { check, message, count, place }] of violations.slice(0, VIOLATIONS_MAX).entries()) {
+      const first = count > 1 ? ` (${formatCount(count)} in all; the first is marked)` : '';
+      const when = place?.at === undefined ? '' : ` at ${clockTime(place.at)}`;
+      this.#write('bad command', `violation ${i + 1}${when}, a bug: ${check}${first}: ${message}`);
     }
     if (violations.length > VIOLATIONS_MAX) this.#write('bad', `and ${violations.length - VIOLATIONS_MAX} more kinds`);
     for (const line of summarize(this.#timeline)) this.#write('ink', line);
@@ -138,12 +139,15 @@ class TimelineDrawing {
       [(x, y) => box('apart', x, y - 6, 16, 12), 'cut off from most replicas, but running'],
       [(x, y) => box('off', x, y - 6, 16, 12), 'down or paused'],
       [(x, y) => path('conflict line dashed', `M${x} ${y}h16`), 'has a slow or cut link, but is not cut off'],
-      [(x, y) => path('lag', `M${x} ${y + 6}l16 -12v12Z`), 'writes of others that it lacks'],
+      [
+        (x, y) => path('lag', `M${x} ${y + 6}l16 -12v12Z`),
+        `writes of others that it lacks (full height: ${formatCount(this.#lagMax)})`,
+      ],
       [(x, y) => path('write line', `M${x + 2} ${y - 3}v6m4 0v-6m4 0v6m4 0v-6`), 'accepts writes'],
       [(x, y) => refusal(x + 8, y), 'refuses a request, to keep a session guarantee (no bug)'],
       [(x, y) => triangle({ x: x + 8, y }), 'loses data on its disk'],
-      [(x, y) => failure(x + 8, y), 'a request times out'],
-      [(x, y) => diamond({ x: x + 8, y }), 'all have caught up'],
+      [(x, y) => failure(x + 8, y), 'a request fails, as by a timeout'],
+      [(x, y) => diamond({ x: x + 8, y }), 'all have caught up after a partition'],
     ];
     let x = MARGIN;
     for (const [symbol, meaning] of entries) {
@@ -152,7 +156,12 @@ class TimelineDrawing {
       this.#parts.push(symbol(x, this.#y + 8), text(x + 22, this.#y + 12, 'note', meaning));
       x += width;
     }
-    this.#y += LINE + 6;
+    this.#y += LINE + 2;
+    this.#write(
+      'note',
+      'A bar | separates the sides of a partition. A grey hairline is a brief outage. Requests that are close share a mark.',
+    );
+    this.#y += 4;
   }
 
   #axis(): void {
@@ -181,7 +190,7 @@ class TimelineDrawing {
     );
     for (const partition of partitions) {
       const length = duration(partition.to - partition.from);
-      const sides = `${length}: ${partition.sides.map(nameSide).join(' | ')}`;
+      const sides = `${length}: ${nameSides(partition)}`;
       this.#parts.push(this.#band('apart', partition, top, ROW - 4, [sides, length]));
     }
     for (const { caughtUpAt } of partitions) {
@@ -199,9 +208,9 @@ class TimelineDrawing {
     const [name = ''] = wrapped(lane.replica, Math.floor((LEFT - MARGIN) / CELL) - 1, 1);
     this.#parts.push(box('shade', LEFT, top, RIGHT - LEFT, bottom - top), text(MARGIN, middle + 4, 'command', name));
 
-    const labels = lane.bands.map((band) => {
+    const labels = this.#joined(lane.bands).map((band) => {
       if (band.kind !== 'impaired') return this.#band(FILLS[band.kind], band, top, bottom - top, labelsOf(band));
-      return path('conflict line dashed', `M${this.#x(band.from)} ${top + 0.5}H${this.#x(band.to)}`);
+      return path('conflict line dashed', `M${this.#x(band.from)} ${top + 11}H${this.#x(band.to)}`);
     });
     const floor = bottom - STRIP;
     const scale = (floor - top - STRIP) / this.#lagMax;
@@ -214,6 +223,21 @@ class TimelineDrawing {
     this.#parts.push(path('write line', ticks.join('')), ...refusals, ...labels, ...losses);
     this.#figures(lane, middle, height);
     this.#y += height;
+  }
+
+  /** Continues a partition's band beneath a brief outage, so that its label has room. */
+  #joined(bands: readonly Band[]): readonly Band[] {
+    const apart: Band[] = [];
+    for (const band of bands.filter(({ kind }) => kind === 'apart')) {
+      const last = apart.at(-1);
+      const isSame = last !== undefined && String(last.with) === String(band.with);
+      const isBridged =
+        isSame && bands.some(({ kind, from, to }) => kind !== 'impaired' && from === last.to && to === band.from);
+      if (isBridged && this.#x(band.from) - this.#x(last.to) < MARK_PIXELS)
+        apart.splice(-1, 1, { ...last, to: band.to });
+      else apart.push(band);
+    }
+    return [...apart, ...bands.filter(({ kind }) => kind !== 'apart')];
   }
 
   #figures(lane: Lane, middle: number, height: number): void {
@@ -311,8 +335,8 @@ const FILLS = { absent: 'paper', down: 'off', paused: 'off', apart: 'apart' } as
 function labelsOf({ kind, with: others }: Band): readonly string[] {
   if (kind === 'absent') return ['has not joined yet', 'not joined'];
   if (kind !== 'apart') return [kind];
-  if (others.length === 0) return ['cut off, alone', 'cut off'];
-  return [`cut off, with ${nameSide(others)}`, 'cut off'];
+  if (others.length === 0) return ['cut off, alone', 'alone'];
+  return [`cut off, with ${nameSide(others)}`, `with ${nameSide(others)}`, `+${nameSide(others)}`];
 }
 
 function box(classes: string, x: number, y: number, width: number, height: number): string {

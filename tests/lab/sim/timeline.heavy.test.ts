@@ -60,7 +60,7 @@ describe('the timeline', () => {
     const { timeline } = traced(story());
     expect(summarize(timeline)).toEqual([
       'partitions 1, the longest 30 s from 0:10: a b | van',
-      'served 87.5 % of 8 requests during partitions (1 refused, 0 failed), 100 % of 1 requests outside partitions',
+      'served 87.5 % of 8 requests during partitions (1 refused, 0 failed), 100 % of 1 requests otherwise (0 refused, 0 failed)',
       'largest lag 7 writes, which a lacked at 0:17',
       expect.stringMatching(/^agreed 0 ms after faults and requests ended at 1:00; catching up .* s$/),
     ]);

@@ -185,8 +185,9 @@ export class TimelineObserver {
         last.sides = this.#sides.now;
       }
       if (sides.length === 1) this.#awaited = all;
+      else last.hasChanged ||= JSON.stringify(sides) !== JSON.stringify(this.#sides.now);
     } else if (sides.length > 1) {
-      this.#partitions.push({ from: now, to: now, sides, caughtUpAt: null });
+      this.#partitions.push({ from: now, to: now, sides, hasChanged: false, caughtUpAt: null });
       this.#sides = { now: sides, since: now, longestMs: 0 };
       this.#awaited = null;
     }

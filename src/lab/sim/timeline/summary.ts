@@ -22,6 +22,11 @@ export function nameSide(ids: readonly string[]): string {
   return ids.length > NAMED_MAX ? `${ids.length} replicas` : ids.join(' ');
 }
 
+export function nameSides({ sides, hasChanged }: Partition): string {
+  const named = sides.length > NAMED_MAX ? `${sides.length} sides` : sides.map(nameSide).join(' | ');
+  return hasChanged ? `changing sides, mostly ${named}` : named;
+}
+
 /** Returns the first moment at which the replica lacked most writes, and their number. */
 export function peakOf({ lag }: Lane): readonly [at: number, writes: number] {
   return lag.reduce((peak, next) => (next[1] > peak[1] ? next : peak), [0, 0]);
@@ -31,9 +36,7 @@ function partitionsOf({ partitions }: Timeline): string {
   const lengthOf = ({ from, to }: Partition): number => to - from;
   const [longest] = partitions.toSorted((a, b) => lengthOf(b) - lengthOf(a));
   if (longest === undefined) return 'partitions none';
-  const { sides, from } = longest;
-  const named = sides.length > NAMED_MAX ? `${sides.length} sides` : sides.map(nameSide).join(' | ');
-  return `partitions ${formatCount(partitions.length)}, the longest ${duration(lengthOf(longest))} from ${clockTime(from)}: ${named}`;
+  return `partitions ${formatCount(partitions.length)}, the longest ${duration(lengthOf(longest))} from ${clockTime(longest.from)}: ${nameSides(longest)}`;
 }
 
 function servedIn({ during, outside }: Timeline): string {
@@ -41,10 +44,11 @@ function servedIn({ during, outside }: Timeline): string {
   // Rounded down, so that 100 % means all.
   const share = (it: Requests): string =>
     `${Math.floor((1_000 * it.served) / totalOf(it)) / 10} % of ${formatCount(totalOf(it))} requests`;
-  const unserved = `${formatCount(during.refused)} refused, ${formatCount(during.failed)} failed`;
+  const unserved = ({ refused, failed }: Requests): string =>
+    `${formatCount(refused)} refused, ${formatCount(failed)} failed`;
   const parts = [
-    ...(totalOf(during) === 0 ? [] : [`${share(during)} during partitions (${unserved})`]),
-    ...(totalOf(outside) === 0 ? [] : [`${share(outside)} outside partitions`]),
+    ...(totalOf(during) === 0 ? [] : [`${share(during)} during partitions (${unserved(during)})`]),
+    ...(totalOf(outside) === 0 ? [] : [`${share(outside)} otherwise (${unserved(outside)})`]),
   ];
   return `served ${parts.join(', ') || 'no requests'}`;
 }

@@ -36,10 +36,12 @@ export interface Lane {
   readonly refusals: Tally;
 }
 
-/** A time during which cut links divided the replicas. The sides may have changed meanwhile. */
+/** A time during which cut links divided the replicas. */
 export interface Partition extends Span {
   /** The sides that lasted longest, the largest first. */
   readonly sides: readonly (readonly string[])[];
+  /** True if there were other sides too. */
+  readonly hasChanged: boolean;
   /** When each replica had all writes from before its end; null if another partition began first, or the run ended. */
   readonly caughtUpAt: number | null;
 }

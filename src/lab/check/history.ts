@@ -265,6 +265,8 @@ export interface GapEvent {
   readonly replica: string;
   readonly after: number;
   readonly upTo: Stamp;
+  /** Set if they came in the pages of a snapshot, which the replica shows without a claim. */
+  readonly unclaimed?: boolean;
 }
 
 /** A replica has withdrawn the stamps of one of its origins after `after`, and has given the writes another origin. */

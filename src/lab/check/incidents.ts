@@ -26,6 +26,7 @@ export class Incidents {
   readonly losses: Loss[] = [];
   readonly #origins: Origins;
   readonly #gaps: Range[] = [];
+  readonly #unclaimed: Range[] = [];
   readonly #moves: Range[] = [];
 
   constructor(origins: Origins) {
@@ -42,7 +43,8 @@ export class Incidents {
     } else {
       const { replica, incarnation } = origins.issuerOf(event.upTo);
       const range = { at: event.at, replica, incarnation, after: event.after, upTo: event.upTo[0] };
-      (event.type === 'gap' ? this.#gaps : this.#moves).push(range);
+      if (event.type === 'move') this.#moves.push(range);
+      else (event.unclaimed ? this.#unclaimed : this.#gaps).push(range);
     }
   }
 
@@ -53,6 +55,11 @@ export class Incidents {
   /** True if a replica claimed the write by the time `at`, after an interrupted transfer. */
   isInGap(position: Position, at: number): boolean {
     return this.#gaps.some((gap) => gap.at <= at && includes(gap, position));
+  }
+
+  /** True if the write is in the pages of a lost sender, which a replica shows without a claim. */
+  isUnclaimed(position: Position): boolean {
+    return this.#unclaimed.some((range) => includes(range, position));
   }
 
   /** True if the write's replica withdrew this stamp. */

@@ -168,7 +168,7 @@ export const LINES: Readonly<Record<LineType, Fields>> = {
   compaction: { fields: { at: moment, replica: name, base: time, stable: time, seen: vector } },
   fold: { fields: { at: moment, replica: name, key: name, compacted: vector, trail: optional(stamp) } },
   drop: { fields: { at: moment, replica: name, key: name, upTo: time, seen: vector } },
-  gap: { fields: { at: moment, replica: name, after: time, upTo: stamp } },
+  gap: { fields: { at: moment, replica: name, after: time, upTo: stamp, unclaimed: optional(flag) } },
   move: { fields: { at: moment, after: time, upTo: stamp, writes: listOf(isLogged, 'writes') } },
   loss: {
     fields: {

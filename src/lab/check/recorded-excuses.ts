@@ -94,6 +94,10 @@ export class RecordedExcuses implements Excuses {
   }
 
   ofUncovered(needed: StampedWrite, read: ReadStep | null): Excuse | null {
+    return this.#ofRenamed(needed, read) ?? (this.#recording.incidents.isUnclaimed(needed) ? 'gap' : null);
+  }
+
+  #ofRenamed(needed: StampedWrite, read: ReadStep | null): Excuse | null {
     const seen = read?.seen ?? null;
     const ofFork = this.#ofForked(needed, seen);
     if (!this.#recording.incidents.isMoved(needed)) return ofFork;
@@ -103,7 +107,7 @@ export class RecordedExcuses implements Excuses {
   }
 
   ofStale(needed: readonly StampedWrite[], read: ReadStep): Excuse | null {
-    return firstOf(needed, (stamped) => this.ofUncovered(stamped, read));
+    return firstOf(needed, (stamped) => this.#ofRenamed(stamped, read));
   }
 
   #touches(holds: Holds, at: number): Touches {

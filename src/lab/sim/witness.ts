@@ -40,6 +40,7 @@ export class Witness {
   #durable = new VersionVector();
   #hasChanged = false;
   #isReverted = false;
+  readonly #abandoned = new VersionVector();
   #lastCompaction = '';
   #forks = 0;
 
@@ -155,6 +156,10 @@ export class Witness {
     for (const [origin, acceptTime] of before.missing(seen)?.entries() ?? []) {
       this.#hasChanged = true;
       recorder.history({ type: 'gap', ...head, after: before.get(origin), upTo: stampOf({ origin, acceptTime }) });
+    }
+    for (const { origin, after, upTo } of replica.status.abandoned) {
+      if (!this.#abandoned.raise(origin, upTo)) continue;
+      recorder.history({ type: 'gap', ...head, after, upTo: stampOf({ origin, acceptTime: upTo }), unclaimed: true });
     }
     const summary = `${base} ${Math.min(base, stable)} ${seen}`;
     if (base === 0 || summary === this.#lastCompaction) return;

@@ -308,8 +308,10 @@ export class ProgressCheck {
   }
 
   /** Checks that a stuck transfer has a notice, which names the sender or the origin of the first hidden write. */
-  #checkNotice({ machine }: Site, inbound: Inbound, hidden: StoryWrite): void {
+  #checkNotice({ machine, from }: Site, inbound: Inbound, hidden: StoryWrite): void {
     if (inbound.arrivals.quietInRunMs < NOTICE_MS || this.#now < inbound.noticeCheckedAt + IDLE_LOOK_MS) return;
+    // The transfer of another peer may be bringing the rest.
+    if ([...from.values()].some(({ arrivals }) => arrivals.isUnfinished && arrivals.quietMs < NOTICE_MS)) return;
     inbound.noticeCheckedAt = this.#now;
     const sender = inbound.sender.machine.id;
     const names = [sender, replicaIdOf(hidden.stamp.origin)];

@@ -103,6 +103,17 @@ describe('a log that arrives in several batches', () => {
     expect(store(office.replica)).toHaveLength(20);
   });
 
+  test('has steps although the interrupted transfer of another peer ends beyond them', () => {
+    const [van, till, office] = ['van', 'till', 'office'].map((id) => replicaOf(id));
+    for (let i = 1; i <= 10; i++) till.accept(put('clerk', i, `note/${i}`, FILLER), 0);
+    sell(van, 1, 300);
+    pull(van, till);
+    visit(office, till, { writesMax: 2, bytesMax: 6_000 });
+    for (let visits = 0; visits < 3; visits++) visit(office, van);
+    expect(salesAt(office)).toBeGreaterThan(10);
+    expect(salesAt(office)).toBeLessThan(150);
+  });
+
   test('becomes readable although its sender overwrites keys faster than the visits carry them', () => {
     const [van, office] = [replicaOf('van'), replicaOf('office')];
     for (let round = 1; round <= 6; round++) {

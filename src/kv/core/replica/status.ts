@@ -243,6 +243,11 @@ export class ReplicaStatus<Op, Value> {
     return this.#parts.gaps.all;
   }
 
+  /** The ranges of the writes that are shown without a claim, because the sender of their snapshot was lost. */
+  get abandoned(): readonly Gap[] {
+    return this.#parts.log.abandoned.ranges;
+  }
+
   /** The branches that were renamed, because their origin's disk went back. */
   get forks(): readonly Fork[] {
     return this.#parts.log.timelines.forks;

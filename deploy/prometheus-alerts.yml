@@ -176,6 +176,15 @@ groups:
           summary: "Group {{ $labels.group }} has no leader and accepts no writes"
           action: Start the members that are down. `barista group status` lists them, and explains how to recover from quorum loss.
 
+      # BaristaGroupStands and BaristaPostgresNoPrimary cover the other symptoms, once for the whole group.
+      - alert: BaristaGroupCannotServe
+        expr: barista_group_symptom_seconds{symptom=~"writes-wait|unreadable|disputed"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot serve the clients of group {{ $labels.group }}: {{ $labels.symptom }}"
+          action: Run `barista group status`, which names the database, and read the member's log.
+
       - alert: BaristaGroupMemberAway
         expr: barista_group_member_silent_seconds > 60
         for: 5m

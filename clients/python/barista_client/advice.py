@@ -63,7 +63,7 @@ ADVICE: Mapping[str, str] = {
     "ERR_HISTORY": "Record it again, or fix the line. The format is in docs/internals/formats/recorded-history.md.",
     "ERR_NO_CONTENT": "Retry later: content replicates after its reference. If the replica or device that had it is lost, put the attachment again.",
     "ERR_CONTENT_MISMATCH": "Retry, and do not change a file while it is being uploaded.",
-    "ERR_NO_ROOM": "Free some space, then put the attachment again. The key is unchanged, and other writes continue.",
+    "ERR_NO_ROOM": "Free some space, then put the attachment again; a snapshot continues by itself. No key has changed, and other writes continue.",
     "ERR_OUTPUT": "Write the output to another location.",
     "ERR_STORAGE": "Free space on the replica's disk, or repair it; the replica retries automatically. A rejected write may still be applied.",
     "ERR_CORRUPT": "Run `barista repair DIR` to see the damage. With --apply it keeps the data before the damage, and the replica fetches the rest from its peers.",

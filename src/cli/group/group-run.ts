@@ -1,13 +1,18 @@
 import type { Address } from '../../base/address.js';
 import { assert } from '../../base/outcome.js';
 import { GroupAdmin } from '../../client/group/group-admin.js';
+import type { GroupReport } from '../../client/group/group-report.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { singleAddress } from '../option-values.js';
 import { showLines } from '../standard-streams.js';
-import { groupStatusJson, groupStatusLines } from './group-status.js';
+import { groupStatusJson, groupStatusLines, hasSymptoms } from './group-status.js';
 
 /** Executes `barista group`. Returns the lines to print. */
-export async function groupLines(request: ClientRequest, task: GroupTask): Promise<readonly string[]> {
+export async function groupLines(
+  request: ClientRequest,
+  task: GroupTask,
+  onReport?: (report: GroupReport) => void,
+): Promise<readonly string[]> {
   const admin = new GroupAdmin(request);
   try {
     switch (task.subcommand) {
@@ -15,6 +20,7 @@ export async function groupLines(request: ClientRequest, task: GroupTask): Promi
         return await admin.initialize();
       case 'status': {
         const report = await admin.report();
+        onReport?.(report);
         return task.json ? [JSON.stringify(groupStatusJson(report))] : groupStatusLines(report);
       }
       case 'add':
@@ -41,8 +47,12 @@ export async function groupLines(request: ClientRequest, task: GroupTask): Promi
 }
 
 export async function handleGroup(request: ClientRequest, task: GroupTask): Promise<number> {
-  await showLines(await groupLines(request, task));
-  return 0;
+  let status = 0;
+  const onReport = (report: GroupReport): void => {
+    if (hasSymptoms(report)) status = 1;
+  };
+  await showLines(await groupLines(request, task, onReport));
+  return status;
 }
 
 /** Initializes a group, shows its status, or changes its members. `member` is an address to add, or an id. */

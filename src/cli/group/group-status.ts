@@ -3,6 +3,7 @@ import { printable } from '../../base/printable.js';
 import { endOf, type GroupReport, isReportedRevoked } from '../../client/group/group-report.js';
 import { DORMANT_ADVICE, FENCED_ADVICE, type GroupMember, type GroupStatus } from '../../group/host/calls.js';
 import { optionsOf } from '../../group/host/services.js';
+import { describeSymptom, type Symptom } from '../../group/host/symptoms.js';
 import { isBehind } from '../../group/raft/entry.js';
 import { describePostgres, postgresJson, postgresNotices } from '../postgres/postgres-status.js';
 
@@ -16,6 +17,9 @@ const ALIVE_MS = 200;
 const LOST_MS = 2_000;
 
 const NOT_FENCED = 'is not fenced yet, so it may accept writes: run this command as an admin, or stop its members';
+
+const DISPUTED_ADVICE =
+  '. Nothing is replaced: start any stopped member, or compare the copies and remove the member whose copy is damaged';
 
 interface MemberReport extends GroupMember {
   readonly isLeader: boolean;
@@ -103,6 +107,7 @@ export function groupStatusJson(report: GroupReport): unknown {
         ...disk,
         trouble,
         copying,
+        symptoms: symptomsOf(report, number),
         ...postgres,
       };
     }),
@@ -175,6 +180,7 @@ export function summaryOf(report: GroupReport): GroupSummary {
       ),
       ...noticesOfFormer(report),
       ...noticeOfLeader(report, members, waitsFor),
+      ...members.flatMap((member) => noticesOfSymptoms(report, member)),
       ...members.flatMap((member) => noticesOfConfiguration(report, member)),
       ...members.flatMap((member) =>
         answers.get(member.number)?.fencedBy === undefined ? noticeOf(member, report) : [],
@@ -183,6 +189,23 @@ export function summaryOf(report: GroupReport): GroupSummary {
       ...postgresNotices(report),
     ],
   };
+}
+
+function symptomsOf({ state, answers }: GroupReport, member: number): readonly Symptom[] {
+  const own = answers.get(member);
+  return own?.id === state.id ? (own.symptoms ?? []) : [];
+}
+
+/** True if a member reports a lasting failure that its clients meet. */
+export function hasSymptoms(report: GroupReport): boolean {
+  return report.state.members.some(({ number }) => symptomsOf(report, number).length > 0);
+}
+
+function noticesOfSymptoms(report: GroupReport, { number, replica }: MemberReport): readonly string[] {
+  return symptomsOf(report, number).map((symptom) => {
+    const advice = symptom.kind === 'disputed' ? DISPUTED_ADVICE : '';
+    return `${replica} ${describeSymptom(symptom)}${advice}`;
+  });
 }
 
 function troubleOf(own: GroupStatus | undefined, id: string | null, behind: number | null): Trouble | null {

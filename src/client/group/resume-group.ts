@@ -2,16 +2,14 @@ import { randomUUID } from 'node:crypto';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Done, succeed } from '../../base/outcome.js';
 import type { DormantState, GroupCallName, GroupCalls, GroupMember, GroupStatus } from '../../group/host/calls.js';
+import { indexAfterLoss } from '../../group/host/continuation.js';
 import { joinError } from '../../group/host/joining.js';
-import { isBehind, type Position } from '../../group/raft/entry.js';
+import { isBehind, isSamePosition, type Position } from '../../group/raft/entry.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import type { Deadline } from '../session/arguments.js';
 
 /** The milliseconds between two polls of the new group. */
 const POLL_MS = 50;
-
-/** A restored log skips at least this many indexes, which the lost group may have used as fencing tokens. */
-const SKIPPED_MIN = 2 ** 32;
 
 /** A future member of the new group. */
 export interface InitialMember extends Pick<GroupMember, 'replica' | 'address'> {
@@ -31,12 +29,13 @@ export async function resumeGroup(initialMembers: readonly InitialMember[], dead
   );
   const { best, copies } = planOf(holders);
   const group = new NewGroup(initialMembers, deadline);
-  const { id, isBackup, last } = best.dormant;
+  const { id, last } = best.dormant;
   const epoch = Math.max(...holders.map(({ dormant }) => dormant.epoch)) + 1;
-  // The clock makes the index grow even if the same backup is restored twice.
-  const index = Math.max(isBackup ? last + SKIPPED_MIN : 0, Date.now() * 1_000);
-  const resume = (holder: Holder, members: readonly GroupMember[]): Promise<void> =>
-    group.ask(holder, 'resume', { id, newId: group.id, epoch, members, index });
+  const index = indexAfterLoss(last, Date.now() * 1_000);
+  const resume = (holder: Holder, members: readonly GroupMember[]): Promise<void> => {
+    const isCurrent = !isWitness(holder) && isSamePosition(endOf(holder), endOf(best));
+    return group.ask(holder, 'resume', { id, newId: group.id, epoch, members, index, isCurrent });
+  };
   const members = [best, ...copies].map((holder): GroupMember => {
     const { replica, address, dormant } = holder;
     return { number: dormant.number, part: isWitness(holder) ? 'witness' : 'voter', replica, address };

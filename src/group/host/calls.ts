@@ -12,6 +12,7 @@ import type { MemberNumber, MemberRole } from '../raft/entry.js';
 import type { Events, WatchedNodes } from './events.js';
 import type { Lineage } from './lineage.js';
 import type { PostgresCommand } from './postgres-command.js';
+import type { Symptom } from './symptoms.js';
 
 /** A client's command, to be committed within `budgetMs`. */
 export interface ProposeRequest {
@@ -160,6 +161,8 @@ export interface GroupStatus {
   readonly revoked?: readonly MemberNumber[];
   /** The services that the group uses and this member was started without, as in `Probe`; absent: none. */
   readonly missingServices?: readonly string[];
+  /** The failures that the member's clients meet; absent: none. */
+  readonly symptoms?: readonly Symptom[];
 }
 
 /** Describes group data that was copied, or restored from a backup. It serves no requests until it resumes. */
@@ -183,6 +186,8 @@ export interface ResumeRequest {
   readonly epoch: number;
   readonly members: readonly GroupMember[];
   readonly index: number;
+  /** True for a copy without `members` whose log equals the most recent one. */
+  readonly isCurrent?: boolean;
 }
 
 /** Requests a chunk of the group's data for a backup. */
@@ -217,6 +222,8 @@ export interface MemberProgress {
 export interface RescueRequest {
   readonly id: string;
   readonly newId: string;
+  /** As in `Resumption`. Clients of release 0.6.0 or earlier do not send it. */
+  readonly index?: number;
 }
 
 /**

@@ -2,8 +2,8 @@ import type { OrderName } from '../raft/election-policy.js';
 import type { Members } from '../raft/entry.js';
 import type { GroupRecords } from '../raft/member.js';
 import { parseMember } from './address-book.js';
-import { membersIn } from './alone.js';
 import type { DormantState } from './calls.js';
+import { continued, indexAfterLoss, membersIn } from './continuation.js';
 import { lineageOf, merged } from './lineage.js';
 import type { Identity } from './ports.js';
 
@@ -19,7 +19,7 @@ export interface Resumption {
   readonly epoch: number;
   /** The new configuration, for the member with the most recent log. Empty for the others, which receive it from that member. */
   readonly members: Members;
-  /** The log of a restored backup continues after this index, so that fencing tokens never repeat. It follows the clock. */
+  /** The Unix time in microseconds, after which the log continues so that fencing tokens never repeat. */
   readonly index: number;
 }
 
@@ -59,19 +59,10 @@ export function resumedIdentity(
   };
 }
 
-export function resumedRecords(
-  { dormant }: Identity,
-  records: GroupRecords,
-  { epoch, members, index }: Resumption,
-): GroupRecords {
+/** If the resumption has members, the log must be compacted. */
+export function resumedRecords(records: GroupRecords, { epoch, members, index }: Resumption): GroupRecords {
   const state = { epoch: Math.max(epoch, records.state.epoch + 1), votedFor: null };
   if (members.size === 0) return { ...records, state };
-  if (dormant === 'backup') {
-    const snapshot = { index: Math.max(index, records.snapshot.index), epoch: state.epoch, members };
-    return { ...records, state, snapshot };
-  }
-  // This entry makes the log more recent than any other, so that this member wins the first election.
-  const last = records.entries.at(-1) ?? records.snapshot;
-  const change = { index: last.index + 1, epoch: state.epoch, command: null, members };
-  return { ...records, state, entries: [...records.entries, change] };
+  // The log is then more recent than any other, so that this member wins the first election.
+  return continued(records, indexAfterLoss(records.snapshot.index, index), state.epoch, members);
 }

@@ -6,7 +6,7 @@ import type { Cancel, Clock, Timers } from '../../base/time.js';
 import { GROUP_VERSION, type Space, versionOfCommand } from '../machine/group-codec.js';
 import { type Answer, GroupState, type IndexedEvent } from '../machine/group-state.js';
 import type { ReadableNodes } from '../machine/nodes.js';
-import { decodeSqlCommit, encodeSqlCommit, isSqlCommit, type SqlCommit } from '../machine/sql-commit.js';
+import { encodeSqlCommit, isSqlCommit, type SqlCommit, tryDecodeSqlCommit } from '../machine/sql-commit.js';
 import type { SqlState } from '../machine/sql-state.js';
 import { type ElectionPolicy, RAFT } from '../raft/election-policy.js';
 import type { Entry, MemberNumber, Members, Position, SnapshotHead } from '../raft/entry.js';
@@ -17,6 +17,7 @@ import type { Events, WatchedNodes } from './events.js';
 import { KeyExpiry } from './key-expiry.js';
 import { type CommandName, LeaderRequests, NO_LEADER, overloaded } from './leader-requests.js';
 import { GROUP_LIMITS, type GroupLimits } from './limits.js';
+import { LogProgress } from './log-progress.js';
 import { readNodes } from './node-reads.js';
 import type { GroupDatabases, GroupPeers, GroupStorage, SqlHandler } from './ports.js';
 import { isReserved } from './reserved.js';
@@ -24,6 +25,7 @@ import { RunningClock } from './running-clock.js';
 import { SessionTimers } from './session-timers.js';
 import { Snapshots } from './snapshots.js';
 import { StallTimer } from './stall-timer.js';
+import type { Symptom } from './symptoms.js';
 import { WatchRegistry } from './watch-registry.js';
 
 /** Reads are cheaper than commands, so this many times as many may wait. */
@@ -63,6 +65,9 @@ export class GroupHost {
   readonly #expiry: KeyExpiry;
   readonly #watches: WatchRegistry;
   readonly #stall: StallTimer;
+  readonly #progress = new LogProgress();
+  /** The member to which this one has last transferred its leadership, and in which epoch. */
+  #transfer: { readonly to: MemberNumber; readonly epoch: number } | null = null;
   /** The highest version of the commands that this member's log has held. */
   #logVersion = 1;
   #applied: number;
@@ -194,6 +199,10 @@ export class GroupHost {
     return this.#parts.peers.mayQuiesce === true ? null : 'member';
   }
 
+  get symptoms(): readonly Symptom[] {
+    return this.#progress.symptoms;
+  }
+
   /** False once the member has stopped. */
   get isRunning(): boolean {
     return this.#stopped === null;
@@ -269,17 +278,24 @@ export class GroupHost {
 
   /**
    * Transfers leadership if this member has it. The default target is the most up-to-date voter, which spares the group
-   * an election timeout after a clean shutdown. Returns false if there is no target.
+   * an election timeout after a clean shutdown. `among` limits that choice. Returns false if there is no target.
    */
-  transferLeadership(to: MemberNumber | null = null): boolean {
-    const matches = [...(this.#member.matches ?? [])].filter(
+  transferLeadership(to: MemberNumber | null = null, among?: readonly MemberNumber[]): boolean {
+    const { epoch } = this.#member;
+    const offered = [...(this.#member.matches ?? [])].filter(([number]) => among?.includes(number) !== false);
+    const matches = offered.filter(
       ([number]) =>
         this.members.get(number)?.part === 'voter' && this.#parts.peers.runsFewerServices?.(number) !== true,
     );
-    const [best] = matches.sort(([, a], [, b]) => b - a);
+    // Two members that cannot serve must not pass the leadership back and forth beside one that can.
+    const lateness = (number: MemberNumber): number =>
+      number !== this.#transfer?.to ? 0 : this.#transfer.epoch === epoch ? -1 : 1;
+    const [best] = matches.sort(([one, a], [other, b]) => b - a || lateness(one) - lateness(other));
     const next = to ?? best?.[0];
-    if (next !== undefined) this.#step(() => this.#member.transferLeadership(next));
-    return next !== undefined;
+    if (next === undefined) return false;
+    this.#transfer = { to: next, epoch };
+    this.#step(() => this.#member.transferLeadership(next));
+    return true;
   }
 
   /** Processes Raft messages from a peer. */
@@ -298,7 +314,7 @@ export class GroupHost {
    * retry with the same client time is applied once. If `name` has a `since`, that also holds after the client is evicted.
    */
   propose(command: Uint8Array, timeoutMs: number, done: Done<Answer>, name?: CommandName): void {
-    this.#requests.propose(command, timeoutMs, done, name);
+    this.#requests.propose(command, timeoutMs, this.#progress.track(done), name);
   }
 
   /** The read barrier: completes once this member has applied every write that was acknowledged before the call. */
@@ -337,7 +353,7 @@ export class GroupHost {
 
   /** Runs an SQL request at the leader: through `here` if that is this member, and otherwise by forwarding it. */
   atLeader(request: SqlRequest, here: SqlHandler, done: Done<SqlReply>): void {
-    this.#requests.sql(request, here, done);
+    this.#requests.sql(request, here, request.kind === 'read' ? done : this.#progress.track(done));
   }
 
   /** Serves a read from the leader's state, forwarding it if necessary. */
@@ -411,6 +427,7 @@ export class GroupHost {
     });
     const isStalled = this.#stall.check(this.leader !== null, this.#applied, this.#parts.clock.now());
     this.#watches.setStall(isStalled ? STALLED : null);
+    this.#progress.sample(this.leader !== null, this.#applied, this.last.index, this.#parts.clock.now());
     this.#watches.sweep();
     this.#expireWaiters();
   }
@@ -600,13 +617,4 @@ function isVisible({ space, path }: IndexedEvent): boolean {
 function notUpgraded(): BaristaError {
   const message = 'expiring keys need Barista 0.2.0 or later on every member, and not all have reported that';
   return new BaristaError('ERR_GROUP', message, { advice: 'Nothing was changed. Upgrade and start all members.' });
-}
-
-/** Returns null for a malformed commit, which every member skips. */
-function tryDecodeSqlCommit(command: Uint8Array): SqlCommit | null {
-  try {
-    return decodeSqlCommit(command);
-  } catch {
-    return null;
-  }
 }

@@ -5,10 +5,9 @@ import { assert, type Done, fail, type Outcome, succeed } from '../../base/outco
 import type { Random } from '../../base/random.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import { ELECTION_POLICIES, type OrderName } from '../raft/election-policy.js';
-import type { MemberEntry, MemberNumber } from '../raft/entry.js';
+import type { MemberNumber } from '../raft/entry.js';
 import type { GroupRecords } from '../raft/member.js';
 import { membersOf } from './address-book.js';
-import { forceSingleMember, membersIn } from './alone.js';
 import type { PostgresBackupSource } from './backup-source.js';
 import {
   DORMANT_ADVICE,
@@ -21,6 +20,8 @@ import {
   type RescueRequest,
   type ResumeRequest,
 } from './calls.js';
+import { compactionRefusal, compactLog } from './compact-log.js';
+import { aloneIn, continued, indexAfterLoss } from './continuation.js';
 import { DatabasePeers } from './database-peers.js';
 import { dormantStateOf, resumedIdentity, resumedRecords } from './dormant.js';
 import { GroupHost } from './host.js';
@@ -29,6 +30,7 @@ import { type Lineage, lineageOf, merged, supersedes } from './lineage.js';
 import { MemberNetwork } from './member-network.js';
 import type { GroupConnection, GroupDatabases, GroupDisk, GroupStorage, Identity, Locate } from './ports.js';
 import type { PostgresCommand } from './postgres-command.js';
+import { type Symptom, SymptomTimer } from './symptoms.js';
 
 /** The delay before a failed disk is retried, in milliseconds. */
 const DISK_RETRY_MS = 2_000;
@@ -54,6 +56,7 @@ export interface ServedGroupParts {
   readonly log: Log;
   /** Returns the state of this member's PostgreSQL; null if none runs. */
   readonly postgres?: () => PostgresState | null;
+  readonly postgresSymptoms?: () => readonly Symptom[];
   /** Executes an operator's command. Absent: no PostgreSQL runs beside this member. */
   readonly controlPostgres?: ((command: PostgresCommand, done: Done<void>) => void) | undefined;
   readonly postgresBackups?: () => PostgresBackupSource | null;
@@ -86,7 +89,9 @@ export class LocalMember {
   #storage: GroupStorage = IN_MEMORY;
   /** The disk error that has stopped this member; null if there is none. */
   #fault: BaristaError | null = null;
+  readonly #outOfService = new SymptomTimer('unreadable');
   #cancelRetry: Cancel = () => undefined;
+  #cancelCompaction: Cancel = () => undefined;
   /** True while the log of a former membership is being set aside. */
   #isLeaving = false;
   /** The copied or restored data on the disk; null if there is none. */
@@ -110,6 +115,16 @@ export class LocalMember {
 
   get fault(): BaristaError | null {
     return this.#fault;
+  }
+
+  get symptoms(): readonly Symptom[] {
+    // A removed member has no clients in the group, and may still serve its store.
+    if (this.#host === null || !this.#host.members.has(this.#host.self)) return [];
+    const { databases, postgresSymptoms, clock } = this.#parts;
+    if (this.#fault === null)
+      return [...this.#host.symptoms, ...(databases?.symptoms ?? []), ...(postgresSymptoms?.() ?? [])];
+    this.#outOfService.sample(true, clock.now());
+    return this.#outOfService.symptoms;
   }
 
   get dormant(): Dormant | null {
@@ -150,7 +165,7 @@ export class LocalMember {
     });
   }
 
-  resume({ id, newId, epoch, members, index }: ResumeRequest, done: Done<void>): void {
+  resume({ id, newId, epoch, members, index, isCurrent }: ResumeRequest, done: Done<void>): void {
     const { disk, name, log } = this.#parts;
     const dormant = this.#dormant;
     if (this.#host !== null && this.#identity?.id === newId) return done(succeed(undefined));
@@ -170,15 +185,23 @@ export class LocalMember {
     disk.open((opened) => {
       if (!opened.ok) return failed(opened.error);
       const { found, storage } = opened.value;
-      const records = resumedRecords(dormant.identity, found, { epoch, members: membersOf(members), index });
-      const kept: Done<void> = (outcome) => {
-        if (!outcome.ok) return storage.close(() => failed(outcome.error));
-        this.#startMember(identity, records, storage, true);
-        log.info({ group: name }, `group ${name} resumes from the data of this replica`);
-        done(outcome);
+      const abandon = (error: BaristaError): void => this.#closeStorage(storage, () => failed(error));
+      const start: Done<GroupRecords> = (compacted) => {
+        if (!compacted.ok) return abandon(compacted.error);
+        const records = resumedRecords(compacted.value, { epoch, members: membersOf(members), index });
+        const kept: Done<void> = (outcome) => {
+          if (!outcome.ok) return abandon(outcome.error);
+          this.#startMember(identity, records, storage, true);
+          log.info({ group: name }, `group ${name} resumes from the data of this replica`);
+          done(outcome);
+        };
+        // The identity is written last, so that a crash leaves the data dormant.
+        storage.begin(records, (begun) => (begun.ok ? disk.keep(identity, kept) : kept(begun)));
       };
-      // The identity is written last, so that a crash leaves the data dormant.
-      storage.begin(records, (begun) => (begun.ok ? disk.keep(identity, kept) : kept(begun)));
+      // The others receive a snapshot. A member whose databases have all its entries then needs no copy of them.
+      const compacts = members.length > 0 || (isCurrent === true && compactionRefusal(found, this.#parts) === null);
+      if (compacts) this.#cancelCompaction = compactLog(found, this.#parts, start);
+      else start(succeed(found));
     });
   }
 
@@ -208,6 +231,7 @@ export class LocalMember {
   close(onStopped: () => void, done: () => void): void {
     const host = this.#host;
     const wasLeader = host?.isLeader === true;
+    this.#cancelCompaction();
     this.#cancelRetry();
     host?.transferLeadership();
     this.#parts.timers.after(wasLeader ? 100 : 0, () => {
@@ -314,7 +338,7 @@ export class LocalMember {
       confirm: (timeoutMs, done) => host.confirm(timeoutMs, done),
       waitForApplied: (index, done, timeoutMs) => host.waitForApplied(index, done, timeoutMs),
       atLeader: (request, here, done) => host.atLeader(request, here, done),
-      transferLeadership: () => host.transferLeadership(),
+      transferLeadership: (among) => host.transferLeadership(null, among),
       self: host.self,
       askOthers: (request, done) => this.#databasePeers.askOthers(host, request, done),
       copySql: (request, from, done) => this.#databasePeers.copyFromOthers(host, request, from, done),
@@ -330,6 +354,8 @@ export class LocalMember {
   #onDiskFailure(error: BaristaError): void {
     const { log, name } = this.#parts;
     log.warn({ code: error.code }, `this member of group ${name} is out of service: ${error.message}`);
+    if (this.#fault === null) this.#outOfService.end();
+    this.#outOfService.sample(true, this.#parts.clock.now());
     this.#fault = error;
     this.#retryDisk();
   }
@@ -353,7 +379,7 @@ export class LocalMember {
     });
   }
 
-  rescue(host: GroupHost, { id, newId }: RescueRequest, done: Done<void>): void {
+  rescue(host: GroupHost, { id, newId, index = 0 }: RescueRequest, done: Done<void>): void {
     const { disk, log, name } = this.#parts;
     const identity = this.#identity as Identity;
     if (identity.id === newId) return done(succeed(undefined));
@@ -364,8 +390,12 @@ export class LocalMember {
     if (host.leader !== null && !this.revokedMembers().includes(host.leader))
       return refuse('the group has a leader, and needs no rescue', 'Run barista group status.');
     if (!host.members.has(host.self)) return refuse('this replica is no longer a member', 'Ask another member.');
+    const refusal = compactionRefusal(host.records, this.#parts);
+    if (refusal !== null) return done(fail(refusal));
     host.stop();
-    const next = { ...identity, id: newId, rescuedFrom: [...(identity.rescuedFrom ?? []), id], isToBeAlone: true };
+    const rescuedFrom = [...(identity.rescuedFrom ?? []), id];
+    const continuesAfter = indexAfterLoss(host.last.index, index);
+    const next = { ...identity, id: newId, rescuedFrom, isToBeAlone: true, continuesAfter };
     log.warn({ group: name }, `rescue: this member continues as the only one of group ${name}`);
     const kept: Done<void> = (outcome) => {
       if (outcome.ok) {
@@ -381,23 +411,27 @@ export class LocalMember {
   }
 
   #startAlone(
-    { isToBeAlone: _, ...identity }: Identity,
+    { isToBeAlone: _, continuesAfter, ...identity }: Identity,
     found: GroupRecords,
     storage: GroupStorage,
     done: Done<void>,
   ): void {
     const { disk } = this.#parts;
-    const entry = membersIn(found).get(identity.number) as MemberEntry;
-    const records = forceSingleMember(found, identity.number, entry);
-    const kept: Done<void> = (outcome) => {
-      if (outcome.ok) this.#startMember(identity, records, storage);
-      else this.#onDiskFailure(outcome.error);
-      done(outcome);
+    const failed = (error: BaristaError): void => {
+      if (error.code !== 'ERR_CLOSED') this.#onDiskFailure(error);
+      done(fail(error));
     };
-    storage.begin(records, (begun) => {
-      if (!begun.ok) return kept(begun);
-      if (disk === null) kept(succeed(undefined));
-      else disk.keep(identity, kept);
+    this.#storage = storage;
+    this.#cancelCompaction = compactLog(found, this.#parts, (compacted) => {
+      if (!compacted.ok) return failed(compacted.error);
+      const index = continuesAfter ?? indexAfterLoss(compacted.value.snapshot.index, 0);
+      const records = continued(compacted.value, index, found.state.epoch + 1, aloneIn(found, identity.number));
+      const kept: Done<void> = (outcome) => {
+        if (!outcome.ok) return failed(outcome.error);
+        this.#startMember(identity, records, storage);
+        done(outcome);
+      };
+      storage.begin(records, (begun) => (begun.ok && disk !== null ? disk.keep(identity, kept) : kept(begun)));
     });
   }
 
@@ -451,6 +485,7 @@ export class LocalMember {
   #stopMember(onClosed: () => void): void {
     this.#identity = null;
     this.#isLeaving = true;
+    this.#cancelCompaction();
     this.#cancelRetry();
     this.#fault = null;
     this.#host?.stop();

@@ -5,7 +5,7 @@ import type { LocalMember, ServedGroupParts } from './local-member.js';
 
 /** The group's status as this replica sees it. */
 export function statusOf(local: LocalMember, parts: ServedGroupParts): GroupStatus {
-  const { host, identity, fault, dormant, fenced } = local;
+  const { host, identity, fault, dormant, fenced, symptoms } = local;
   const silences = host?.idleTimes;
   const postgres = parts.postgres?.() ?? null;
   const awakeReason = host?.awakeReason ?? null;
@@ -47,5 +47,6 @@ export function statusOf(local: LocalMember, parts: ServedGroupParts): GroupStat
     ...(awakeReason === null ? {} : { awakeReason }),
     ...(revoked.length === 0 ? {} : { revoked }),
     ...(missingServices.length === 0 ? {} : { missingServices }),
+    ...(symptoms.length === 0 ? {} : { symptoms }),
   };
 }

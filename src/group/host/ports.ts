@@ -21,6 +21,7 @@ import type {
   SqlRequest,
 } from './calls.js';
 import type { Lineage } from './lineage.js';
+import type { Symptom } from './symptoms.js';
 
 /** Stores a member's Raft log. */
 export interface GroupStorage {
@@ -49,6 +50,8 @@ export interface Identity {
   readonly isClone?: boolean;
   /** True until the log contains the membership change that starts a rescued group. */
   readonly isToBeAlone?: boolean;
+  /** Until then: the index after which that log continues. */
+  readonly continuesAfter?: number;
   /** The leader election protocol, fixed when the group was initialized; absent: `raft`. */
   readonly order?: OrderName;
   /** Absent: the member has not learned anything about its peers beyond the log. */
@@ -100,6 +103,9 @@ export interface GroupDatabases {
   serve(host: DatabaseHost): void;
   /** The databases that are yet to be copied from another member. */
   readonly copying: readonly string[];
+  /** The databases that a `flush` still waits for. */
+  readonly unflushed: readonly string[];
+  readonly symptoms: readonly Symptom[];
   sql(request: SqlRequest, done: Done<SqlReply>): void;
   copySql(request: SqlCopyRequest, done: Done<SqlCopyChunk>): void;
   sqlDatabases(request: SqlDatabasesRequest, done: Done<readonly SqlDatabaseState[]>): void;
@@ -125,8 +131,8 @@ export interface DatabaseHost {
    * elections.
    */
   atLeader(request: SqlRequest, here: SqlHandler, done: Done<SqlReply>): void;
-  /** Transfers leadership if this member has it. Returns false if there is no other voter. */
-  transferLeadership(): boolean;
+  /** Transfers leadership if this member has it, to one of `among` if given. Returns false if there is no such voter. */
+  transferLeadership(among?: readonly MemberNumber[]): boolean;
   /** The number of this member. */
   readonly self: MemberNumber;
   /** Sends a request to every other member that stores data. A failed call yields a null reply. */

@@ -98,3 +98,12 @@ export function decodeSqlCommit(command: Uint8Array): SqlCommit {
     changes,
   };
 }
+
+/** Returns null for a malformed commit, which every member skips. */
+export function tryDecodeSqlCommit(command: Uint8Array): SqlCommit | null {
+  try {
+    return decodeSqlCommit(command);
+  } catch {
+    return null;
+  }
+}

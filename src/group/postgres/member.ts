@@ -2,12 +2,14 @@ import { randomInt } from 'node:crypto';
 import type { Log } from '../../base/log.js';
 import { promised } from '../../base/outcome.js';
 import type { SecureDialer } from '../../net/secure-dialer.js';
+import type { Symptom } from '../host/symptoms.js';
 import { AccessComparison } from './access-comparison.js';
 import { Agent, TICK_MS } from './failover/agent.js';
 import type { MemberState, Upstream } from './failover/ports.js';
 import type { GateState } from './failover/term.js';
 import type { Peers } from './member-connections.js';
 import type { MemberGroup } from './member-group.js';
+import { PostgresSymptoms } from './postgres-symptoms.js';
 import { PrimaryWatch } from './primary-watch.js';
 import type { DirectOptions } from './proxy/direct-port.js';
 import type { ProxyBackend } from './proxy/proxy.js';
@@ -34,6 +36,7 @@ export class PostgresMember implements ProxyBackend {
   readonly primaryWatch: PrimaryWatch;
   readonly #parts: MemberParts;
   readonly #comparison: AccessComparison;
+  readonly #symptoms = new PostgresSymptoms();
   #agent: Agent | null = null;
   #timer: NodeJS.Timeout | undefined;
   #tickedAt = 0;
@@ -44,8 +47,8 @@ export class PostgresMember implements ProxyBackend {
     const locate = (upstream: Upstream): Primary | null => this.#primaryAt(upstream.member, upstream);
     this.#comparison = new AccessComparison(parts.group);
     this.primaryWatch = new PrimaryWatch(parts.group);
-    const primaryLsn = (): number => this.primaryWatch.state?.flushed ?? 0;
-    this.server = new LocalServer({ ...parts, locate, primaryLsn, onUnreplicatedCommit: () => this.hold() });
+    const primaryState = (): MemberState | null => this.primaryWatch.state;
+    this.server = new LocalServer({ ...parts, locate, primaryState, onUnreplicatedCommit: () => this.hold() });
   }
 
   /** Starts the state machine. `port` is that of the proxy. */
@@ -100,7 +103,10 @@ export class PostgresMember implements ProxyBackend {
 
   #tick(): void {
     this.#agent?.tick();
-    const { record = null, view = null } = this.#agent ?? {};
+    const { record = null, view = null, writes = null } = this.#agent ?? {};
+    const role = view === null ? null : (this.#agent?.state().role ?? null);
+    const hasFault = this.server.fault !== null || this.server.hasReadDamage;
+    this.#symptoms.sample({ role, primaryRole: this.primaryWatch.state?.role, hasFault, writes }, performance.now());
     if (record === null || view === null) return;
     this.primaryWatch.tick(record, view.self);
     const summary = this.server.access?.summary ?? null;
@@ -115,7 +121,7 @@ export class PostgresMember implements ProxyBackend {
   state(): MemberState | null {
     const state = this.#agent?.state();
     if (state === undefined) return null;
-    const { pendingRestart, directPort, archive, setAside } = this.server;
+    const { pendingRestart, directPort, archive, setAside, keptFrom } = this.server;
     const canCopy = this.primaryWatch.state?.role === 'serves';
     const { record = null, view = null } = this.#agent ?? {};
     const difference = record === null || view === null ? null : this.#comparison.problem(record, view);
@@ -126,10 +132,15 @@ export class PostgresMember implements ProxyBackend {
       ...state,
       ...(problem === '' ? {} : { problem }),
       ...(archive === undefined ? {} : { archive }),
+      ...(keptFrom === undefined ? {} : { keptFrom }),
       ...(setAside.length === 0 ? {} : { setAside }),
       ...(pendingRestart.length === 0 ? {} : { pendingRestart }),
       ...(this.#parts.direct.port === null || directPort === undefined ? {} : { directPort }),
     };
+  }
+
+  get symptoms(): readonly Symptom[] {
+    return this.#symptoms.symptoms;
   }
 
   get isMember(): boolean {

@@ -6,6 +6,7 @@ import { assert, type Done, fail, succeed } from '../../base/outcome.js';
 import { endOfPem } from '../../net/tls/expiry.js';
 import type { PostgresBackupSource } from '../host/backup-source.js';
 import type { PostgresCommand } from '../host/postgres-command.js';
+import type { Symptom } from '../host/symptoms.js';
 import { PostgresBackups } from './backups.js';
 import type { MemberState } from './failover/ports.js';
 import { PostgresMember } from './member.js';
@@ -39,6 +40,7 @@ export interface RunningPostgres {
   readonly address: Address;
   readonly backups: PostgresBackupSource;
   state(): MemberState | null;
+  symptoms(): readonly Symptom[];
   /** False while the primary does not respond to this standby, whose lag may then be greater than it reports. */
   knowsLag(): boolean;
   /** Executes a command of `barista postgres`. */
@@ -98,6 +100,7 @@ export async function startPostgres(
       address,
       backups,
       state: () => member.state(),
+      symptoms: () => member.symptoms,
       knowsLag,
       control,
       reloadCertificate,

@@ -1,8 +1,10 @@
 import { BaristaError } from '../../base/errors.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { SqlReply, SqlRequest } from '../host/calls.js';
-import type { DatabaseHost } from '../host/ports.js';
+import type { DatabaseHost, SqlHandler } from '../host/ports.js';
 import { decodeAnswer, encodeAnswer, encodeParameters, NO_COUNTS } from '../machine/sql-values.js';
+import type { MemberNumber } from '../raft/entry.js';
+import { UNREADABLE } from './process/table-digests.js';
 import { restartedError } from './proposals.js';
 
 /** The number of recent digests that are kept for the other members. */
@@ -19,13 +21,23 @@ interface Check {
   readonly waiting: ((digest: Digest) => void)[];
 }
 
+/** The result of a check, as one member sees it. */
+export interface Verdict {
+  readonly index: number;
+  /** The number of members that store the database. */
+  readonly copies: number;
+  /** The members whose copies are equal and are a majority; empty if there are none. */
+  readonly majority: readonly MemberNumber[];
+  /** The members that differ from the majority, each with its first differing table. Without a majority: from any other. */
+  readonly differing: readonly { readonly member: MemberNumber; readonly table: string }[];
+}
+
 export interface CheckParts {
   readonly database: string;
   readonly host: DatabaseHost;
   /** Computes the digest of the database at `index`, the last applied entry. */
   readonly computeDigest: (index: number, done: (digest: Digest) => void) => void;
-  /** Called with the first differing table when this member disagrees with a majority. */
-  readonly onMismatch: (table: string) => void;
+  readonly onVerdict: (verdict: Verdict) => void;
 }
 
 /**
@@ -59,6 +71,13 @@ export class DatabaseChecks {
     whenKnown(check, (own) => this.#compare(index, own, begun?.done ?? (() => undefined)));
   }
 
+  /** Asks the leader for a check. Its verdict arrives like that of any other. */
+  request(done: () => void, here: SqlHandler): void {
+    const { host, database } = this.#parts;
+    const check = { kind: 'check', database, clientTime: host.applied, after: 0, budgetMs: OTHERS_MS } as const;
+    host.atLeader({ ...DIGEST_REQUEST, ...check }, here, done);
+  }
+
   /** Fails the started checks, after leadership is lost or the database process has exited. */
   end(): void {
     for (const { done } of this.#begun.splice(0)) done(fail(restartedError()));
@@ -82,31 +101,40 @@ export class DatabaseChecks {
   }
 
   #compare(index: number, own: Digest, done: Done<SqlReply>): void {
-    const { host, database, onMismatch } = this.#parts;
+    const { host, database, onVerdict } = this.#parts;
     const request = { ...DIGEST_REQUEST, database, after: index, budgetMs: OTHERS_MS };
     host.askOthers(request, (others) => {
       const all = [
         { member: host.self, digest: own },
         ...others.map(({ member, reply }) => ({ member, digest: reply?.answer ?? null })),
       ];
-      const known = all.flatMap(({ digest }) => (digest === null ? [] : [Buffer.from(digest).toString('latin1')]));
-      const right = known.find((text) => known.filter((other) => other === text).length > all.length / 2);
-      const wrong = all.flatMap(({ member, digest }) => {
-        if (digest === null || right === undefined) return [];
-        const table = firstDifference(digest, Buffer.from(right, 'latin1'));
-        return table === null ? [] : [{ member, table }];
-      });
-      const mine = wrong.find(({ member }) => member === host.self);
-      if (mine !== undefined) onMismatch(mine.table);
+      const verdict = verdictOf(index, all);
+      onVerdict(verdict);
       const columns = ['member', 'table'].map((name) => ({ name, type: null }));
-      const rows = wrong.map(({ member, table }) => [BigInt(member), table]);
+      const rows = verdict.differing.map(({ member, table }) => [BigInt(member), table]);
       const answer = encodeAnswer(columns, rows, () => NO_COUNTS, ANSWER_BYTES_MAX);
       done(succeed({ index, answer: answer as Uint8Array }));
     });
   }
 }
 
-/** The unused fields of a digest request. */
+function verdictOf(index: number, all: readonly { readonly member: MemberNumber; readonly digest: Digest }[]): Verdict {
+  const known = all.flatMap(({ member, digest }) => (digest === null ? [] : [{ member, digest: Buffer.from(digest) }]));
+  const equalTo = (digest: Buffer): typeof known => known.filter((other) => other.digest.equals(digest));
+  // A copy that can be read is never replaced by one that cannot.
+  const readable = known.filter(({ digest }) => !digest.includes(UNREADABLE));
+  const right = (readable.length > 0 ? readable : known).find(({ digest }) => equalTo(digest).length > all.length / 2);
+
+  const differing = known.flatMap(({ member, digest }) => {
+    const other = right ?? known.find((one) => !one.digest.equals(digest));
+    const table = other === undefined ? null : firstDifference(digest, other.digest);
+    return table === null ? [] : [{ member, table }];
+  });
+  const majority = right === undefined ? [] : equalTo(right.digest).map(({ member }) => member);
+  return { index, copies: all.length, majority, differing };
+}
+
+/** The unused fields of a member's own request. */
 const DIGEST_REQUEST = {
   kind: 'digest',
   text: '',

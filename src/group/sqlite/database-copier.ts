@@ -27,10 +27,16 @@ type Fetched = SqlCopyChunk & { readonly from: number };
 type RequestChunk = (request: SqlCopyRequest, from: number | null, done: Done<Fetched>) => void;
 
 /**
- * Downloads a copy of a database from another member into a file. Returns the last chunk, which has the copy's log
- * index.
+ * Downloads a copy of a database from another member into a file: from `source`, unless that is null. Returns the
+ * last chunk, which has the copy's log index.
  */
-function fetchCopy(database: string, path: string, ask: RequestChunk, done: Done<SqlCopyChunk>): void {
+function fetchCopy(
+  database: string,
+  path: string,
+  ask: RequestChunk,
+  source: number | null,
+  done: Done<SqlCopyChunk>,
+): void {
   let file: number;
   try {
     rmSync(path, { force: true });
@@ -58,7 +64,7 @@ function fetchCopy(database: string, path: string, ask: RequestChunk, done: Done
       }
       end(succeed(chunk));
     });
-  take(0, 0, null);
+  take(0, 0, source);
 }
 
 /** The disk has no room for a copy of this size. */
@@ -96,7 +102,7 @@ function installCopy(copy: string, path: string, note: FileNote, keepOld: () => 
   try {
     if (note.pages > 0 && !isComplete(copy)) return 'it is not a complete SQLite file';
     keepOld();
-    for (const name of ['-wal', '-shm', '-note']) rmSync(`${path}${name}`, { force: true });
+    for (const name of ['-wal', '-shm', '-note', '-sums', '-doubt']) rmSync(`${path}${name}`, { force: true });
     renameSync(copy, path);
     writeNote(path, note);
     return null;
@@ -123,6 +129,8 @@ export class DatabaseCopier {
   /** The size of the last copy that did not fit on the disk; 0 if it did. */
   #needed = 0;
   #isDamaged = false;
+  /** The members that are known to have a correct copy, and have not been asked yet. */
+  #sources: number[] = [];
   #isLeader = false;
   #isClosed = false;
   #cancelYield: Cancel = () => undefined;
@@ -137,11 +145,12 @@ export class DatabaseCopier {
     return this.#isInProgress;
   }
 
-  /** `isDamaged`: the file has wrong pages, and is not merely out of date. */
-  begin(why: string, isDamaged = false): void {
+  /** `isDamaged`: the file has wrong pages, and is not merely out of date. `sources` are asked first. */
+  begin(why: string, isDamaged = false, sources: readonly number[] = []): void {
     if (this.#isInProgress) return;
     this.#isInProgress = true;
     this.#isDamaged = isDamaged;
+    this.#sources = [...sources];
     const { name, log } = this.#parts;
     const fields = isDamaged ? { database: name, code: 'ERR_CORRUPT' } : { database: name };
     log.warn(fields, `copying database ${name} from another member: ${why}`);
@@ -166,7 +175,7 @@ export class DatabaseCopier {
     if (this.#isClosed) return;
     if (this.#needed > 0 && !hasRoomFor(path, this.#needed)) return tryAgain();
     this.#needed = 0;
-    fetchCopy(name, `${path}-new`, host.copySql, (outcome) => {
+    fetchCopy(name, `${path}-new`, host.copySql, this.#sources.shift() ?? null, (outcome) => {
       // Another process may have the file by now.
       if (this.#isClosed) return;
       const { index, length } = outcome.ok ? outcome.value : { index: 0, length: 0 };
@@ -199,6 +208,6 @@ export class DatabaseCopier {
     this.#cancelYield();
     if (!this.#isLeader || !this.#isInProgress) return;
     this.#cancelYield = this.#parts.system.timers.after(YIELD_MS, () => this.#yieldLeadership());
-    this.#parts.host.transferLeadership();
+    this.#parts.host.transferLeadership(this.#sources.length > 0 ? this.#sources : undefined);
   }
 }

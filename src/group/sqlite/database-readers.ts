@@ -67,6 +67,15 @@ export class DatabaseReaders {
     }
   }
 
+  /** Stops the readers that have been idle for long. */
+  stopIdle(now: number): void {
+    for (const reader of this.#readers) {
+      if (reader.read !== null || now - reader.idleSince <= IDLE_MS) continue;
+      this.#readers.delete(reader);
+      reader.process.kill();
+    }
+  }
+
   /** Starts the waiting queries. */
   resume(): void {
     if (this.#waiting.length > 0) this.#next();
@@ -74,12 +83,11 @@ export class DatabaseReaders {
 
   #next(): void {
     if (this.#mustWait()) return;
-    const now = this.#system.clock.now();
+    this.stopIdle(this.#system.clock.now());
     for (const reader of this.#readers) {
       if (reader.read !== null) continue;
       const next = this.#waiting.shift();
       if (next !== undefined) this.#begin(reader, next);
-      else if (now - reader.idleSince > IDLE_MS) reader.process.kill();
     }
     while (this.#waiting.length > 0 && this.#readers.size < READERS_MAX) {
       this.#begin(this.#start(), this.#waiting.shift() as Read);

@@ -1,8 +1,9 @@
 import { RingMap } from '../../base/ring-map.js';
 import type { SqlCommit } from '../machine/sql-commit.js';
+import { FILE_DAMAGED } from './process/damage.js';
 import { DISK_FAILS } from './process/disk-fault.js';
 import type { FileNote } from './process/file-note.js';
-import type { Report, SqlCommand } from './process/messages.js';
+import { OWN_DAMAGE, type Report, type SqlCommand } from './process/messages.js';
 import type { RunningDatabase } from './process/process-handle.js';
 import type { DatabaseSystem } from './system.js';
 
@@ -14,7 +15,7 @@ const CHECKPOINT_BYTES = 64 * 1024 * 1024;
  */
 const BATCH_MS = 500;
 const BATCH_BYTES = 4 * 1024 * 1024;
-/** The delay before restarting the process, in milliseconds: normally, and after a disk failure. */
+/** The delay before restarting the process, in milliseconds: normally, and after a failure of the disk or the file. */
 const PAUSE_MS = 100;
 const DISK_PAUSE_MS = 2_000;
 /** The delay before retrying a checkpoint that readers have blocked, in milliseconds. */
@@ -44,8 +45,10 @@ export interface WriterEvents {
   readonly onAnswered: () => void;
   /** Called when the process has exited. Its unreported changes are rolled back. */
   readonly onEnd: (why: string) => void;
-  /** Called when the file contradicts the log, or lacks entries that have been compacted. */
-  readonly onLacking: (why: string, isDamaged?: boolean) => void;
+  /** Called when the file lacks entries that have been compacted. */
+  readonly onLacking: (why: string) => void;
+  /** Called when an entry gives other pages here than at its leader. `isOwnDamage`: the local file is the cause. */
+  readonly onMismatch: (index: number, isOwnDamage: boolean) => void;
 }
 
 /**
@@ -91,6 +94,7 @@ export class DatabaseWriter {
   #digests: { readonly index: number; readonly done: (digest: Uint8Array | null) => void }[] = [];
   #waiting: { readonly index: number; readonly done: () => void }[] = [];
   #flushes: { readonly index: number; readonly done: () => void }[] = [];
+  #areReadsHeld = false;
   #isCheckpointing = false;
   /** True if the process has reported a long WAL. */
   #isLogLong = false;
@@ -151,14 +155,33 @@ export class DatabaseWriter {
   /** True if a checkpoint can run as soon as all changes are committed. */
   mayCheckpoint(now: number): boolean {
     const isIdle = this.#isOpen && !this.#isCheckpointing && now >= this.#mayNotCheckpointUntil;
-    // A checkpoint in the middle of a multi-part commit would reset the WAL under the pages already written.
-    const isWithin = this.#entries.at(-1)?.commit.isLast === false;
-    return isIdle && !isWithin && this.isCheckpointDue && this.last > this.#flushed;
+    return isIdle && !this.#isWithinCommit && this.isCheckpointDue && this.last > this.#flushed;
+  }
+
+  /** A checkpoint in the middle of a multi-part commit would reset the WAL under the pages already written. */
+  get #isWithinCommit(): boolean {
+    return this.#entries.at(-1)?.commit.isLast === false;
+  }
+
+  /** True while a read waits for the process to apply entries. */
+  get hasWaitingReads(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  get hasWaitingFlush(): boolean {
+    return this.#flushes.length > 0;
+  }
+
+  /** While reads are held, `whenAt` does not complete. */
+  holdReads(areHeld: boolean): void {
+    this.#areReadsHeld = areHeld;
+    this.#markApplied(this.#index);
   }
 
   /** True if readers have blocked a checkpoint for too long. No new query may start until it has run. */
   isStarved(now: number): boolean {
-    return this.#refusedAt !== null && now - this.#refusedAt > CHECKPOINT_STARVED_MS;
+    // If the leader of an unfinished commit has failed, no checkpoint can run before the next write.
+    return !this.#isWithinCommit && this.#refusedAt !== null && now - this.#refusedAt > CHECKPOINT_STARVED_MS;
   }
 
   /** Reports that the log is compacted up to `index`, the database's last change. */
@@ -235,12 +258,16 @@ export class DatabaseWriter {
     for (const { index, done } of due) this.digest(index, done);
   }
 
-  /** Calls `done` once the database has applied all its entries up to `index`. */
-  whenAt(index: number, done: () => void): void {
+  /** Calls `done` once the database has applied all its entries up to `index`. Returns a function that ends the wait. */
+  whenAt(index: number, done: () => void): () => void {
     const needed = this.#entries.findLast((entry) => entry.index <= index)?.index ?? 0;
-    this.#waiting.push({ index: needed, done });
+    const waiter = { index: needed, done };
+    this.#waiting.push(waiter);
     this.#sendBatch();
     this.#markApplied(this.#index);
+    return () => {
+      this.#waiting = this.#waiting.filter((other) => other !== waiter);
+    };
   }
 
   /** Calls `done` once the file contains everything up to `index`. Until then a checkpoint is due. */
@@ -341,7 +368,7 @@ export class DatabaseWriter {
     this.#isOpen = false;
     this.#drop(why);
     if (this.#paused !== null) return this.#paused();
-    const pauseMs = why === DISK_FAILS ? DISK_PAUSE_MS : PAUSE_MS;
+    const pauseMs = why === DISK_FAILS || why === FILE_DAMAGED ? DISK_PAUSE_MS : PAUSE_MS;
     this.#system.timers.after(why === 'SIGKILL' ? 0 : pauseMs, () => this.#start());
   }
 
@@ -363,8 +390,7 @@ export class DatabaseWriter {
     const { isFirst, isLast, changes } = commit;
     this.#send({ kind: 'put', isFirst, isLast, changes }, (answer) => {
       if (answer === null) return;
-      if (answer[0] !== 1 && index > this.#reached)
-        return this.#events.onLacking(`entry ${index} does not match its pages`, true);
+      if (answer[0] !== 1 && index > this.#reached) this.#events.onMismatch(index, answer[0] === OWN_DAMAGE);
       this.#markApplied(index);
     });
   }
@@ -373,6 +399,7 @@ export class DatabaseWriter {
     this.#index = Math.max(this.#index, index);
     // After a crash the file may have pages of later entries, and is consistent only once all of those are replayed.
     if (this.#waiting.length === 0 || !this.isComplete || this.#index < this.#reached) return;
+    if (this.#areReadsHeld) return;
     const due = this.#waiting.filter((waiting) => waiting.index <= this.#index);
     this.#waiting = this.#waiting.filter((waiting) => waiting.index > this.#index);
     for (const { done } of due) done();

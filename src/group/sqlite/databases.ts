@@ -15,6 +15,7 @@ import type {
 } from '../host/calls.js';
 import { ClientNames } from '../host/client-names.js';
 import type { DatabaseHost, GroupDatabases, SqlHandler } from '../host/ports.js';
+import type { Symptom } from '../host/symptoms.js';
 import { databaseNameError } from '../machine/database-name.js';
 import type { SqlCommit } from '../machine/sql-commit.js';
 import { NO_ANSWER } from '../machine/sql-values.js';
@@ -83,7 +84,8 @@ export class MemberDatabases implements GroupDatabases {
     // A restarted member replays its log.
     for (const database of this.#databases.values()) database.close(() => undefined);
     this.#databases.clear();
-    if (this.#isTemporary) rmSync(this.#folder, { recursive: true, force: true });
+    // After a rescue, the snapshot relies on the files.
+    if (this.#isTemporary && this.#expected.size === 0) rmSync(this.#folder, { recursive: true, force: true });
     this.#folders = new DatabaseFolders(this.#folder, this.#log);
     this.#isClosed = false;
     this.#epoch = null;
@@ -94,6 +96,14 @@ export class MemberDatabases implements GroupDatabases {
 
   get copying(): readonly string[] {
     return [...this.#databases].filter(([, { isCopying }]) => isCopying).map(([name]) => name);
+  }
+
+  get unflushed(): readonly string[] {
+    return [...this.#databases].filter(([, { hasWaitingFlush }]) => hasWaitingFlush).map(([name]) => name);
+  }
+
+  get symptoms(): readonly Symptom[] {
+    return [...this.#databases.values()].flatMap(({ symptoms }) => symptoms);
   }
 
   apply(index: number, epoch: number, commit: SqlCommit): void {

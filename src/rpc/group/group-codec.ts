@@ -21,6 +21,7 @@ import type {
 import { MESSAGE_COMMANDS_MAX, NAMES_MAX } from '../../group/host/calls.js';
 import type { Events, WatchedEvent } from '../../group/host/events.js';
 import type { Lineage } from '../../group/host/lineage.js';
+import type { Symptom } from '../../group/host/symptoms.js';
 import type { Space } from '../../group/machine/group-codec.js';
 import type { Answer } from '../../group/machine/group-state.js';
 import type { Changed, NodeChange, NodeFault } from '../../group/machine/nodes.js';
@@ -349,6 +350,12 @@ export const lineage: Codec<Lineage> = recordOf<Lineage>('GroupLineage', {
   ancestors: required(3, list(clusterName)),
 });
 
+const symptom: Codec<Symptom> = recordOf<Symptom>('GroupSymptom', {
+  kind: required(1, clusterName),
+  ms: required(2, time),
+  database: optional(3, key),
+});
+
 export const groupState: Codec<GroupStatus> = recordOf<GroupStatus>('GroupState', {
   group: required(1, clusterName),
   id: nullable(2, clusterName),
@@ -373,6 +380,7 @@ export const groupState: Codec<GroupStatus> = recordOf<GroupStatus>('GroupState'
   awakeReason: optional(21, clusterName),
   revoked: optional(22, list(time)),
   missingServices: optional(23, list(clusterName)),
+  symptoms: optional(24, list(symptom)),
 });
 
 export const foundRequest: Codec<InitRequest> = recordOf<InitRequest>('FoundRequest', {
@@ -394,6 +402,7 @@ export const handOverRequest: Codec<number> = structOf<number>('HandOverRequest'
 export const rescueRequest: Codec<RescueRequest> = recordOf<RescueRequest>('RescueRequest', {
   id: required(1, clusterName),
   newId: required(2, clusterName),
+  index: optional(3, time),
 });
 
 export const resumeRequest: Codec<ResumeRequest> = recordOf<ResumeRequest>('ResumeRequest', {
@@ -402,6 +411,7 @@ export const resumeRequest: Codec<ResumeRequest> = recordOf<ResumeRequest>('Resu
   epoch: required(3, time),
   members: required(4, list(groupMember)),
   index: required(5, time),
+  isCurrent: optional(6, bool),
 });
 
 export const leaveRequest: Codec<string> = structOf<string>('LeaveRequest')

@@ -48,6 +48,7 @@ export const postgresState: Codec<MemberState> = structOf<MemberState>('Postgres
       fault: optional(19, message),
       lacksSpace: optional(20, bool),
       flushed: optional(21, time),
+      keptFrom: optional(22, time),
     },
     (port, epoch, role, timeline, lsn, bytes, ms) => ({
       port,

@@ -1,5 +1,6 @@
 import { ERROR_CODES } from '../../base/errors.js';
 import type { GroupStatus, MemberProgress, PostgresState } from '../../group/host/calls.js';
+import { longestMs, SYMPTOM_KINDS } from '../../group/host/symptoms.js';
 import type { UplinkState } from '../../hub/site/uplink.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import type { Observation, PeerObservation } from '../../kv/driver/observation.js';
@@ -261,6 +262,9 @@ export const METRICS: readonly MetricKind[] = [
   groupGauge('barista_group_missing_services', 'Services that the group uses and the member does not run', (group) => [
     [group.missingServices?.length ?? 0],
   ]),
+  groupGauge('barista_group_symptom_seconds', 'Duration of a failure that clients meet; 0 below 15 seconds', (group) =>
+    SYMPTOM_KINDS.map((symptom) => [longestMs(group.symptoms ?? [], symptom) / 1_000, { symptom }]),
+  ),
   groupGauge('barista_group_flush_seconds', 'Duration of the current or last log flush', (group) =>
     seconds(group.flushMs ?? null),
   ),

@@ -13,7 +13,7 @@ import type { RunningReplica } from '../replica.js';
 import { version } from '../version.js';
 import { diskUse } from './disk.js';
 import { Exporter } from './exporter.js';
-import { groupOf, memberFailure, parseLag, roleFailure } from './group-checks.js';
+import { groupFailure, groupOf, memberFailure, parseLag, roleFailure } from './group-checks.js';
 import { Meter } from './meter.js';
 import type { Readings } from './metric-list.js';
 import { notReadyReason } from './readiness.js';
@@ -155,6 +155,7 @@ export class MonitoringServer {
     const disk = dataDir === null ? null : await diskUse(dataDir);
     if (this.#replica === null) return null;
     const { driver, listener } = this.#replica;
+    const group = await groupOf(this.#replica.group);
     const replica = driver.observe();
     return {
       replica,
@@ -166,8 +167,8 @@ export class MonitoringServer {
       disk,
       access: this.#replica.access(),
       backupAgeMs: this.#replica.backupAgeMs(),
-      group: await groupOf(this.#replica.group),
-      unready: this.#replica.connectionFault() ?? notReadyReason(replica, disk),
+      group,
+      unready: this.#replica.connectionFault() ?? notReadyReason(replica, disk) ?? groupFailure(group),
       version: version(),
       cluster,
     };

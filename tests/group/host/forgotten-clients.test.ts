@@ -111,7 +111,7 @@ test('a retry does not enter the log behind its original and the entries that ev
   expect(members.countOf('ben')).toBe(1);
 });
 
-test('a rescued group does not execute a request whose index it has not reached', () => {
+test('a rescued group executes a request from the lost part of its log once', () => {
   const members = new Members();
   const leader = members.leader();
   const [survivor, other] = IDS.filter((id) => id !== leader);
@@ -122,11 +122,8 @@ test('a rescued group does not execute a request whose index it has not reached'
   members.start(survivor);
   members.world.sleep(3_000);
   members.ask(survivor, 'rescue', { id: 'x', newId: 'y' });
-  const refusal = members.ask(survivor, 'agree', request);
-  expect([refusal.isStale, refusal.index < request.since]).toEqual([true, true]);
-  const renewed = { ...request, since: refusal.index };
-  members.ask(survivor, 'agree', renewed);
+  expect(members.ask(survivor, 'agree', request).index).toBeGreaterThan(request.since);
   members.evict(survivor);
-  for (const retry of [request, renewed]) expect(members.ask(survivor, 'agree', retry)).toMatchObject(FORGOTTEN);
+  expect(members.ask(survivor, 'agree', request)).toMatchObject(FORGOTTEN);
   expect(members.countOf('ben', survivor)).toBe(1);
 });

@@ -48,6 +48,7 @@ test('a rescue interrupted by power loss can be repeated, and loses nothing', ()
     members.put('c', 'later');
     expect(members.keys('c')).toEqual(['k', 'kept', 'later']);
     expect(members.stateOf('c')).toMatchObject({ id: 'y', leader: 3 });
+    expect(members.stateOf('c').applied).toBeGreaterThan(2 ** 32);
     if (!isCut) break;
   }
   expect(cuts).toBeGreaterThan(5);

@@ -62,7 +62,9 @@ describe.skipIf(MISSING !== null)('the base backup of a member', () => {
     expect(Buffer.compare(second.bytes, again.bytes)).toBe(0);
     await expect(read(copy, 0)).rejects.toMatchObject({ code: 'ERR_SNAPSHOT' });
     await expect(read(copy + 1, 0)).rejects.toMatchObject({ code: 'ERR_SNAPSHOT' });
-    expect(await members.query('a', 'select temporary from pg_replication_slots')).toEqual([[true]]);
+    expect(
+      await members.query('a', "select temporary from pg_replication_slots where slot_name <> 'barista_wal'"),
+    ).toEqual([[true]]);
     await read(0, 0);
     await read(0, 0);
     await expect(read(0, 0)).rejects.toMatchObject({ code: 'ERR_OVERLOADED' });

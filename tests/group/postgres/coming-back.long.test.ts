@@ -31,6 +31,16 @@ async function keepWal(primary, keeps) {
   await members.query(primary, 'select pg_reload_conf()');
 }
 
+/** Writes WAL until the primary no longer keeps the segment that is current now. */
+async function outrun(primary) {
+  const [[lsn]] = await members.query(primary, 'select pg_switch_wal() from txid_current()');
+  const isReleased = async () => {
+    await members.query(primary, 'select pg_switch_wal() from txid_current()');
+    return members.query(primary, `select restart_lsn - '${lsn}' > 2 ^ 24 from pg_replication_slots`);
+  };
+  await expect.poll(isReleased, { timeout: 60_000, interval: 1_000 }).toEqual([[true]]);
+}
+
 /** A small database is copied instead. */
 async function makeWorthRewinding(primary) {
   await members.query(primary, 'create table if not exists large (t text)');
@@ -104,7 +114,7 @@ test('a member that was offline beyond WAL retention copies the database again',
   const id = members.ids.find((one) => one !== primary);
   await keepWal(primary, false);
   members.kill(id);
-  for (let n = 0; n < 3; n++) await members.query(primary, 'select pg_switch_wal() from txid_current()');
+  await outrun(primary);
   await members.query(primary, 'checkpoint');
   await members.query(primary, 'insert into kept values (-2)');
   await members.restart(id);
@@ -135,6 +145,7 @@ test('a member copies the database if the WAL that its rewind needs is removed',
   const { child } = members.running.get(primary);
   child.kill('SIGSTOP');
   try {
+    await outrun(id);
     for (let n = 0; n < 2; n++) {
       await switchWal();
       await members.query(id, 'checkpoint');

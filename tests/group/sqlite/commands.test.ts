@@ -7,6 +7,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { decodeAnswer, encodeParameters } from '../../../src/group/machine/sql-values.js';
 import { executeCommands } from '../../../src/group/sqlite/process/commands.js';
 import { Database } from '../../../src/group/sqlite/process/database.js';
+import { readDoubt } from '../../../src/group/sqlite/process/doubt-file.js';
 import { decodeSqlCommands, encodeSqlCommands, frameSplitter } from '../../../src/group/sqlite/process/messages.js';
 
 /* The commands of a member, as its database process executes them. */
@@ -96,16 +97,13 @@ test('commands arrive intact, in few frames, however the stream is chunked', () 
   );
 });
 
-test('a change that does not fit never reaches the file', () => {
+test('a change that does not fit marks the database as in doubt before it can reach the file', () => {
   const [leader, follower] = [open('a.db'), open('b.db')];
   follower.execute(putsOf(leader.execute([run('create table t(v)')])));
   leader.execute([run("insert into t values ('missed')")]);
   const { done } = follower.execute(putsOf(leader.execute([run("insert into t values ('next')")])));
   expect(done[0].answer[0]).toBe(0);
-  const outcomes = [];
-  follower.checkpoint(3, (isDone) => outcomes.push(isDone));
-  expect(outcomes).toEqual([false]);
-  expect(follower.note.flushed).toBe(0);
+  expect([readDoubt(join(folder, 'a.db')), readDoubt(join(folder, 'b.db'))?.isCertain]).toEqual([null, false]);
 });
 
 test('a vacuum returns the space of deleted rows with the checkpoint that it asks for', () => {

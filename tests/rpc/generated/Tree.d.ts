@@ -218,6 +218,7 @@ import PostgresCommand = ttypes.PostgresCommand
 import DormantState = ttypes.DormantState
 import MemberProgress = ttypes.MemberProgress
 import GroupLineage = ttypes.GroupLineage
+import GroupSymptom = ttypes.GroupSymptom
 import GroupState = ttypes.GroupState
 import FoundRequest = ttypes.FoundRequest
 import MembersRequest = ttypes.MembersRequest

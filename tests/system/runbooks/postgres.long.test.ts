@@ -23,7 +23,8 @@ describe.skipIf(MISSING !== null)('with PostgreSQL', { timeout: 600_000 }, () =>
       expect({ out, error }).toEqual({ out: expect.stringMatching(CONTENTS), error: '' });
     }
     expect(readFileSync(file).includes('"secretHolders"')).toBe(false);
-    const slots = () => site.postgres('a', 'select slot_name from pg_replication_slots');
+    const slots = () =>
+      site.postgres('a', "select slot_name from pg_replication_slots where slot_name <> 'barista_wal'");
     await expect.poll(slots, { timeout: 60_000 }).toEqual([]);
     await writeAll(site, 'lost');
     await site.lose(IDS);

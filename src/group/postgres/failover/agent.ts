@@ -7,7 +7,7 @@ import type { DataStatus, GroupView, MemberState } from './ports.js';
 import { areVotersSettled, FAILOVER_VERSION, type StoredRecord, vacate } from './record.js';
 import { Standby } from './standby.js';
 import { call, runTask, type Task } from './task.js';
-import { configOf, type GateState, Term, type TermParts } from './term.js';
+import { configOf, type GateState, Term, type TermParts, type WriteProgress } from './term.js';
 import { type History, isAscending } from './timeline.js';
 
 /** The milliseconds between two calls of `Agent.tick`. */
@@ -84,6 +84,11 @@ export class Agent {
   /** Whether responses of the primary at this member may reach clients. */
   get gate(): GateState {
     return this.#term !== null && this.isPrimary && !this.#isStopped ? this.#term.gate : 'lost';
+  }
+
+  /** Null unless the server is the primary. */
+  get writes(): WriteProgress | null {
+    return this.#term?.writes ?? null;
   }
 
   /** True if the server is a standby that clients may read. */

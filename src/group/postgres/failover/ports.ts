@@ -38,6 +38,8 @@ export interface MemberState {
   readonly setAside?: readonly string[];
   /** At a primary: the end of its flushed WAL. */
   readonly flushed?: Lsn;
+  /** At a primary: the start of the WAL that its standbys still need. */
+  readonly keptFrom?: Lsn;
   /** Why its server cannot serve clients; absent: it can. */
   readonly fault?: string;
   /** True if that fault is a disk that accepts no writes. */
@@ -124,7 +126,7 @@ export interface Upstream {
 
 /** A fenced standby that has replayed all its WAL. */
 export interface Replayed {
-  /** Null if the server accepts no queries, because its data is not consistent without more WAL. */
+  /** Null if its data is not consistent without more WAL. */
   readonly position: Position | null;
   readonly system: string | null;
   /** The newest timeline whose history it has. A promotion takes that for the parent of the new timeline. */
@@ -161,6 +163,7 @@ export interface PrimaryStatus {
   readonly standbys: ReadonlyMap<number, Lsn>;
   /** The next transaction id. */
   readonly xid: number;
+  readonly hasWaitingWrites: boolean;
 }
 
 /**

@@ -35,6 +35,13 @@ export interface Promotion {
   readonly system: string | undefined;
 }
 
+/** What the last check of a primary has shown of its clients' writes. */
+export interface WriteProgress {
+  readonly isWaiting: boolean;
+  /** Changes whenever a quorum has stored the end of a later transaction. */
+  readonly mark: number;
+}
+
 /** This process's tenure as the primary of one epoch. It decides when clients may be served. */
 export class Term {
   /** True once new transactions get ids that no earlier primary has assigned. */
@@ -51,6 +58,9 @@ export class Term {
   /** The WAL that a quorum must store before clients are served; null until it is measured. */
   #barrier: Lsn | null = null;
   #holds = 0;
+  /** How often the gate has opened. */
+  #openings = 0;
+  #hasWaitingWrites = false;
   #checkedAt = Number.NEGATIVE_INFINITY;
   /**
    * A status sample whose WAL a quorum does not store yet, and the next transaction id of the last sample that it does
@@ -68,6 +78,10 @@ export class Term {
 
   get epoch(): number {
     return this.#promotion.epoch;
+  }
+
+  get writes(): WriteProgress {
+    return { isWaiting: this.#hasWaitingWrites || !this.#isReplicated, mark: this.#replicatedXid + this.#openings };
   }
 
   get hasLease(): boolean {
@@ -116,6 +130,7 @@ export class Term {
     const flushes = this.#barrier === null && !this.#isReplicated;
     const status = yield* call<PrimaryStatus>((done) => server.primaryStatus(config, flushes, done));
     this.flushed = status.flushed;
+    this.#hasWaitingWrites = status.hasWaitingWrites;
     if (!record.isReady || record.port !== port || record.settings !== settings || record.directPort !== directPort) {
       const address = { port, directPort, directEpoch: epoch };
       return yield* this.#write(record, { isReady: true, isFounded: true, history, system, settings, ...address });
@@ -150,6 +165,7 @@ export class Term {
     }
     this.#isReplicated = true;
     this.hasOpened = true;
+    this.#openings += 1;
     this.#replicatedXid ||= status.xid;
   }
 

@@ -2,6 +2,7 @@ import { type FSWatcher, watch } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { BaristaError } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
+import { RETRIED_MS } from '../../host/symptoms.js';
 import { AccessReview } from './access-review.js';
 import { ARCHIVE_QUERY, type Archiver } from './archiver.js';
 import { type Configuration, type Pinned, USER_FILES } from './configuration.js';
@@ -20,6 +21,7 @@ import {
 } from './control-connection.js';
 import type { LinkedFiles } from './linked-files.js';
 import type { Postmaster } from './postmaster.js';
+import { OWN_SLOT } from './wal-retention.js';
 import type { Workspace } from './workspace.js';
 
 /** The milliseconds between two health checks. `drop database` waits 5 seconds for Barista's session to leave. */
@@ -35,8 +37,9 @@ const SLOT_BYTES_MAX = 2 ** 30;
 const NOT_OPEN = [CANNOT_CONNECT_NOW, 'ENOENT', 'ECONNREFUSED'];
 
 const HEALTH = `select array(select name from pg_settings where pending_restart order by name),
-  (select min(slot_name::text) from pg_replication_slots where not active and
-    case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_lsn() end - restart_lsn > ${SLOT_BYTES_MAX})`;
+  (select min(slot_name::text) from pg_replication_slots where not active and slot_name <> '${OWN_SLOT}' and
+    case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_lsn() end - restart_lsn > ${SLOT_BYTES_MAX}),
+  exists (select from pg_stat_database where checksum_last_failure > clock_timestamp() - interval '${RETRIED_MS} ms')`;
 
 /**
  * Returns the database of the session, and the one that it should use. A statement that drops, renames or copies a
@@ -79,6 +82,8 @@ export class Instance {
   pendingRestart: readonly string[] = [];
   /** An unused replication slot that retains much WAL; null if there is none. */
   staleSlot: string | null = null;
+  /** True if the server has recently read a page whose checksum is wrong. */
+  hasReadDamage = false;
   /** The password of Barista's role at a primary, as PostgreSQL stores it; null if it needs none. */
   verifier: string | null = null;
   readonly postmaster: Postmaster;
@@ -173,9 +178,10 @@ export class Instance {
   }
 
   async #checkHealth(): Promise<void> {
-    const [pending, slot] = await this.row(HEALTH);
+    const [pending, slot, hasReadDamage] = await this.row(HEALTH);
     this.pendingRestart = pending as readonly string[];
     this.staleSlot = slot as string | null;
+    this.hasReadDamage = hasReadDamage === true;
 
     const [isSuperuser] = await this.row('select rolsuper from pg_roles where rolname = current_user');
     // A role that was altered is reported on its own, and its connection must stay open for the repair.

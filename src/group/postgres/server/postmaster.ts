@@ -46,6 +46,11 @@ export class Postmaster {
     this.#child.kill('SIGHUP');
   }
 
+  /** Makes the server look for a request in its data directory, such as the file `promote`. */
+  checkSignalFiles(): void {
+    this.#child.kill('SIGUSR1');
+  }
+
   /** Up to PostgreSQL 15 a standby may sleep for 15 seconds before it starts its WAL receiver, unless a client connects. */
   wake(): void {
     if (performance.now() < this.#wokenAt + WAKE_MS) return;

@@ -15,6 +15,8 @@ const TAIL_MAX = 4_000;
 const CANCELLED_WAIT = 'wait for synchronous replication';
 /** PostgreSQL logs this at each reload. A forged one only causes another review of the access rules. */
 const RELOAD = 'received SIGHUP, reloading';
+/** PostgreSQL logs this before it admits the first client, so no client can forge the first one. */
+const CONSISTENT = 'consistent recovery state reached at';
 /** PostgreSQL logs this once at the end of its WAL, but at each attempt to read a damaged record that it has streamed. */
 const INVALID_RECORD =
   /LOG: .*(?:incorrect (?:resource manager|prev-link)|invalid (?:magic|record|resource|info bits)|contrecord|unexpected pageaddr)/;
@@ -34,6 +36,8 @@ export class ServerLog {
   tail = '';
   /** About how often the replay has met an invalid record. */
   invalidReads = 0;
+  /** True once the current server has replayed all WAL on which its data files depend. */
+  isConsistent = false;
   readonly #path: string;
   readonly #log: Log;
   readonly #events: LogEvents;
@@ -49,11 +53,13 @@ export class ServerLog {
   /** Reads the log of a server that has just been started. */
   read(stream: Readable): void {
     this.tail = '';
+    this.isConsistent = false;
     stream.on('data', (chunk: Buffer) => {
       const text = chunk.toString();
       const has = (phrase: string): boolean => (this.tail.slice(1 - phrase.length) + text).includes(phrase);
       if (has(CANCELLED_WAIT)) this.#events.onCancelledWait();
       if (INVALID_RECORD.test(text) || UNREADABLE_SEGMENT.test(text)) this.invalidReads += 1;
+      this.isConsistent ||= has(CONSISTENT);
       if (has(RELOAD)) this.#events.onReload();
       this.tail = (this.tail + text).slice(-TAIL_MAX);
       if (this.#log.debug !== undefined)

@@ -41,6 +41,9 @@ export type SqlCommand =
   /** Copies the current database to a file. */
   | { readonly kind: 'copy'; readonly id: number; readonly path: string };
 
+/** The result of a `put` that does not match because a page of the file is damaged. It is 0 for any other mismatch. */
+export const OWN_DAMAGE = 2;
+
 export interface PartOfCommit {
   readonly isFirst: boolean;
   readonly isLast: boolean;

@@ -9,6 +9,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { writeWhole } from '../../../disk/node/write-whole.js';
+import { DamagedFile } from './damage.js';
+import { PageSums } from './page-sums.js';
 import { addToChecksum, WalIndex, type WalState } from './wal-index.js';
 
 /** The page size of every database in a group. */
@@ -41,6 +43,9 @@ export type FlushFile = (file: number, done: (error: Error | null) => void) => v
  * while SQLite has them open: that would release SQLite's locks.
  */
 export class PageFile {
+  /** Set when a page that is read from the database file is not what was written there. */
+  hasReadDamage = false;
+  readonly #sums: PageSums;
   readonly #path: string;
   readonly #data: number;
   readonly #wal: number;
@@ -75,6 +80,7 @@ export class PageFile {
     this.#wal = openSync(`${path}-wal`, 'r+');
     this.#shm = openSync(`${path}-shm`, 'r+');
     this.#index = new WalIndex(this.#shm);
+    this.#sums = new PageSums(path, this.#data, count, PAGE_BYTES);
     const state = this.#index.read();
     this.#seen = state.frames === 0 ? { ...state, pages: count } : state;
     this.#note(this.#index.pagesOf(1, this.#seen.frames), 1);
@@ -101,7 +107,8 @@ export class PageFile {
 
   /**
    * Calls `each` for every page that SQLite has changed since the last call, with its old and new content. Both are
-   * valid until `each` returns; the old one is null for a new page. Returns false if nothing has changed.
+   * valid until `each` returns; the old one is null for a new page. Returns false if nothing has changed. Throws
+   * `DamagedFile` if SQLite may have derived a page from a damaged one.
    */
   take(each: (page: number, before: Buffer | null, after: Buffer) => void): boolean {
     const state = this.#index.read();
@@ -115,6 +122,8 @@ export class PageFile {
       const slot = i % FRAMES_AT_ONCE;
       if (slot === 0) this.#readFrames(first + i, Math.min(pages.length - i, FRAMES_AT_ONCE));
       if (last.get(page) !== first + i || page > state.pages) continue;
+      if (page <= this.#seen.pages && !this.#frames.has(page) && !this.#sums.isIntact(page))
+        throw new DamagedFile(`page ${page} does not match its checksum`);
       const after = this.#contentAt(slot);
       each(page, this.#cachedContent(page) ?? this.read(page, this.#before), after);
       this.cache(page, after);
@@ -164,6 +173,7 @@ export class PageFile {
     if (kept !== null) content.set(kept);
     else if (frame !== undefined) this.#readFrame(frame, content);
     else if (readSync(this.#data, content, 0, PAGE_BYTES, (page - 1) * PAGE_BYTES) < PAGE_BYTES) return null;
+    else this.hasReadDamage ||= !this.#sums.matches(page, content);
     return content;
   }
 
@@ -233,6 +243,7 @@ export class PageFile {
 
   close(): void {
     for (const file of [this.#data, this.#wal, this.#shm]) closeSync(file);
+    this.#sums.close();
   }
 
   /** Copies the current database to another file. */
@@ -252,6 +263,7 @@ export class PageFile {
 
   /** Records that the whole WAL is checkpointed. SQLite may overwrite it from now on. */
   checkpointed(): void {
+    this.#sums.record(this.#frames.keys(), this.count);
     this.#follow(this.#index.read());
     this.#frames.clear();
     this.#checkpointed = this.#seen.frames;

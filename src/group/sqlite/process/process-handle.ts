@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { loaderArguments } from '../../../base/loader-arguments.js';
 import { REPORT_PIPE } from '../../../disk/node/report-pipe.js';
+import { DAMAGE_STATUS, FILE_DAMAGED } from './damage.js';
 import { DISK_FAILS, DISK_STATUS } from './disk-fault.js';
 import { decodeReport, encodeSqlCommands, frameSplitter, type Report, type SqlCommand } from './messages.js';
 
@@ -9,6 +10,11 @@ import { decodeReport, encodeSqlCommands, frameSplitter, type Report, type SqlCo
 const PROGRAM = new URL('./sql-process.js', import.meta.url);
 /** The same program, for tests that run the source. */
 const BUILT_PROGRAM = new URL('../../../../dist/src/group/sqlite/process/sql-process.js', import.meta.url);
+
+const REASONS: ReadonlyMap<number | null, string> = new Map([
+  [DISK_STATUS, DISK_FAILS],
+  [DAMAGE_STATUS, FILE_DAMAGED],
+]);
 
 export interface ProcessEvents {
   /** Called with each report. The first one, the result of command 0, means that the database is open. */
@@ -43,9 +49,7 @@ export class SqlProcess implements RunningDatabase {
     // A command to an exited process is lost; `onEnd` reports the exit.
     this.#child.stdin?.on('error', () => undefined);
     this.#child.once('error', ({ message }) => onEnd(message));
-    this.#child.once('close', (status, signal) =>
-      onEnd(signal ?? (status === DISK_STATUS ? DISK_FAILS : `status ${status}`)),
-    );
+    this.#child.once('close', (status, signal) => onEnd(signal ?? REASONS.get(status) ?? `status ${status}`));
   }
 
   send(command: SqlCommand): void {

@@ -5,6 +5,7 @@ import { runInNewContext } from 'node:vm';
 import { Worker } from 'node:worker_threads';
 import { writeReport } from '../../../disk/node/report-pipe.js';
 import { executeCommands, openedReport } from './commands.js';
+import { DAMAGE_STATUS, DamagedFile } from './damage.js';
 import { Database } from './database.js';
 import { DatabaseReader, READER_OPENED } from './database-reader.js';
 import { DISK_STATUS, isOfDisk } from './disk-fault.js';
@@ -38,6 +39,7 @@ globalThis.gc ??= ((): void => {
 process.on('uncaughtException', (thrown) => {
   // The member logs the disk failure.
   if (isOfDisk(thrown) || !existsSync(dirname(path))) process.exit(DISK_STATUS);
+  if (thrown instanceof DamagedFile) process.exit(DAMAGE_STATUS);
   process.stderr.write(`${thrown.stack}\n`);
   process.exit(1);
 });

@@ -381,7 +381,13 @@ export class ModelServer implements Server {
       const isConfigured = running.config?.voters.join() === config.voters.join();
       // A reload takes effect a moment later.
       if (!isConfigured) this.#world.after(this.#world.duration(), () => Object.assign(running, { config }));
-      return { isConfigured, flushed: this.#data.lsn, standbys: new Map(running.flushed), xid: 0 };
+      return {
+        isConfigured,
+        flushed: this.#data.lsn,
+        standbys: new Map(running.flushed),
+        xid: 0,
+        hasWaitingWrites: false,
+      };
     });
   }
 

@@ -175,6 +175,30 @@ export const FAULTS: readonly Fault[] = [
     },
   },
   {
+    name: 'writes wait for a transaction that stays open',
+    alerts: { BaristaGroupCannotServe: 'it' },
+    async record(cluster) {
+      await cluster.startGroup(['--sql']);
+      const healthy = await untilLed(cluster);
+      const endpoints = MEMBERS.map((id) => cluster.address(id));
+      const [holder, writer] = [await connect({ endpoints }), await connect({ endpoints })];
+      try {
+        return await holder.group.sql('shop').transaction(async (tx) => {
+          const busy = setInterval(() => void tx.get('select 1').catch(() => undefined), 1_000);
+          await tx.exec('create table orders(what)');
+          void writer.group
+            .sql('shop')
+            .exec('create table notes(what)', PATIENT)
+            .catch(() => undefined);
+          const found = untilLeaderHas(cluster, 'barista_group_symptom_seconds', 0);
+          return { healthy, ...(await found.finally(() => clearInterval(busy))) };
+        }, PATIENT);
+      } finally {
+        await Promise.all([holder.close(), writer.close()]);
+      }
+    },
+  },
+  {
     name: 'a member is restarted without --sql',
     alerts: { BaristaGroupMemberDiffers: 'a' },
     async record(cluster) {

@@ -1,0 +1,156 @@
+import { readdirSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { messageOf } from '../../../base/errors.js';
+import { freeBytes } from '../../../disk/node/free-bytes.js';
+import { formatLsn, type Lsn, parseLsn } from '../failover/timeline.js';
+import { type ControlConfig, ControlConnection, QueryError } from './control-connection.js';
+
+/** The replication slot that keeps WAL for the other members. No standby streams from it: Barista advances it. */
+export const OWN_SLOT = 'barista_wal';
+
+/** The slot is advanced at most once in this many milliseconds, and by at least this many bytes. */
+const ADVANCE_MS = 500;
+const ADVANCE_BYTES_MIN = 16 * 2 ** 20;
+/** The milliseconds after which a slot that has not moved is checked again. A user may have dropped it. */
+const CHECK_MS = 10_000;
+/** The milliseconds for which a standby that has disconnected counts as streaming. */
+const RECONNECT_MS = 5_000;
+
+/** The SQLSTATEs of a server whose `max_replication_slots` is used up, or is 0. */
+const NO_SLOT = ['53400', '55000'];
+
+const SLOT = `pg_get_replication_slots() where slot_name = '${OWN_SLOT}'`;
+const ENSURE_SLOT = `select pg_drop_replication_slot(slot_name) from ${SLOT} and (restart_lsn is null or wal_status = 'lost');
+  select pg_create_physical_replication_slot('${OWN_SLOT}', true) where not exists (select from ${SLOT})`;
+const READ_SLOT = `select restart_lsn::text, pg_size_bytes(current_setting('wal_keep_size')),
+  pg_size_bytes(current_setting('max_slot_wal_keep_size')) from ${SLOT}`;
+
+interface Slot {
+  readonly lsn: Lsn;
+  /** The bytes that PostgreSQL keeps without the slot, and the most that the user lets a slot keep. */
+  readonly keptBytes: number;
+  readonly bytesMax: number;
+}
+
+/** What a primary knows of its standbys. */
+export interface StandbyPositions {
+  /** By connection, the WAL that each streaming standby has flushed, whether it acknowledges commits or not. */
+  readonly streaming: ReadonlyMap<string, Lsn>;
+  /** The WAL that a commit quorum has flushed; null while too few standbys stream. */
+  readonly quorum: Lsn | null;
+}
+
+/**
+ * Keeps the WAL that the commit quorum and the streaming standbys still need. Standbys keep it too, because one of them
+ * may be the next primary. The slot never holds more WAL than the disk has free space.
+ */
+export class WalRetention {
+  readonly #data: string;
+  /** Null until it has been read. */
+  #slot: Slot | null = null;
+  #movedAt = Number.NEGATIVE_INFINITY;
+  #isMoving = false;
+  #failure: string | null = null;
+  /** True from giving up WAL that the commit quorum needs, until the quorum has passed it. */
+  #hasGivenUp = false;
+  readonly #standbys = new Map<string, { readonly lsn: Lsn; readonly seenAt: number }>();
+  /** Until then, standbys that the primary has not seen yet may be about to connect. */
+  #settledAt: number | null = null;
+
+  constructor(data: string) {
+    this.#data = data;
+  }
+
+  get keptFrom(): Lsn | undefined {
+    return this.#slot?.lsn;
+  }
+
+  /** Why the WAL that the commit quorum needs is not kept; null if it is. */
+  get problem(): string | null {
+    const what = 'it cannot keep the WAL that its standbys need, so commits may have to wait for a new copy';
+    if (this.#failure !== null) return `${what}: raise max_replication_slots (${this.#failure})`;
+    return this.#hasGivenUp ? `${what}: free disk space, and check max_slot_wal_keep_size` : null;
+  }
+
+  /** Call it for each new run of the server. */
+  reset(): void {
+    [this.#slot, this.#failure, this.#hasGivenUp, this.#settledAt] = [null, null, false, null];
+    this.#movedAt = Number.NEGATIVE_INFINITY;
+    this.#standbys.clear();
+  }
+
+  /** Call it periodically at a primary whose WAL ends at `end`. */
+  keepAtPrimary(address: ControlConfig, end: Lsn, { streaming, quorum }: StandbyPositions): void {
+    const now = performance.now();
+    this.#settledAt ??= now + RECONNECT_MS;
+    for (const [name, lsn] of streaming) this.#standbys.set(name, { lsn, seenAt: now });
+    for (const [name, { seenAt }] of this.#standbys) if (now > seenAt + RECONNECT_MS) this.#standbys.delete(name);
+
+    const kept = this.#slot?.lsn ?? 0;
+    const needed = quorum ?? kept;
+    const lagging = [...this.#standbys.values()].map(({ lsn }) => lsn).filter((lsn) => lsn < needed);
+    const wanted = [...(now < this.#settledAt ? [kept] : []), ...lagging, needed];
+    const target = this.#oldestThatFits(wanted, end);
+    if (this.#slot !== null && target > needed) this.#hasGivenUp = true;
+    else if (quorum !== null && quorum >= kept) this.#hasGivenUp = false;
+    this.#advance(address, this.#slot === null ? 0 : target);
+  }
+
+  /** Call it periodically at a standby. `wanted` is the primary's `keptFrom`. */
+  keepAtStandby(address: ControlConfig, replayed: Lsn, wanted: Lsn): void {
+    const kept = Math.max(wanted, this.#slot?.lsn ?? 0);
+    this.#advance(address, this.#slot === null ? 0 : this.#oldestThatFits([kept], replayed));
+  }
+
+  /** True if the slot of a standby that accepts no queries, and so cannot advance it, threatens to fill the disk. */
+  isCrowding(): boolean {
+    if (performance.now() < this.#movedAt + ADVANCE_MS) return false;
+    this.#movedAt = performance.now();
+    if (statSync(this.#slotFolder, { throwIfNoEntry: false }) === undefined) return false;
+    const wal = join(this.#data, 'pg_wal');
+    const sizeOf = (name: string): number => statSync(join(wal, name), { throwIfNoEntry: false })?.size ?? 0;
+    return readdirSync(wal).reduce((bytes, name) => bytes + sizeOf(name), 0) > freeBytes(wal);
+  }
+
+  /** The server must be stopped. */
+  removeSlot(): void {
+    rmSync(this.#slotFolder, { recursive: true, force: true });
+  }
+
+  get #slotFolder(): string {
+    return join(this.#data, 'pg_replslot', OWN_SLOT);
+  }
+
+  /** Returns the lowest of the positions from which the WAL can be kept; `end` if there is none. */
+  #oldestThatFits(positions: readonly Lsn[], end: Lsn): Lsn {
+    const { keptBytes = 0, bytesMax = 0 } = this.#slot ?? {};
+    const room = Math.max(Math.min(freeBytes(join(this.#data, 'pg_wal')), bytesMax), keptBytes);
+    return Math.min(end, ...positions.filter((lsn) => end - lsn <= room));
+  }
+
+  /** It works in the background on a connection of its own, because a slow disk must not look like a server that hangs. */
+  #advance(address: ControlConfig, lsn: Lsn): void {
+    const isDue = this.#slot === null ? this.#failure === null : lsn >= this.#slot.lsn + ADVANCE_BYTES_MIN;
+    if (this.#isMoving || performance.now() < this.#movedAt + (isDue ? ADVANCE_MS : CHECK_MS)) return;
+    this.#isMoving = true;
+    const to = `'${formatLsn(lsn)}'`;
+    const advance = `select pg_replication_slot_advance(slot_name, ${to}) from ${SLOT} and restart_lsn < ${to}`;
+    void ControlConnection.once(address, `${ENSURE_SLOT}; ${advance}; ${READ_SLOT}`)
+      .then(
+        ([from, keptBytes, bytesMax]) => {
+          const limit = Number(bytesMax) < 0 ? Number.POSITIVE_INFINITY : Number(bytesMax);
+          this.#slot = { lsn: parseLsn(`${from}`), keptBytes: Number(keptBytes), bytesMax: limit };
+          this.#failure = null;
+        },
+        (thrown: unknown) => {
+          // The server's other checks report any other error, and the next call tries again.
+          if (thrown instanceof QueryError && NO_SLOT.includes(thrown.state))
+            [this.#slot, this.#failure] = [null, messageOf(thrown)];
+        },
+      )
+      .finally(() => {
+        this.#isMoving = false;
+        this.#movedAt = performance.now();
+      });
+  }
+}

@@ -2,6 +2,7 @@ import { seededRandom } from '../../base/random.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
 import type { HistoryEvent } from '../check/history.js';
 import { settleGroup } from './group/liveness.js';
+import { checkProgress } from './group/progress.js';
 import { converge } from './liveness.js';
 import { DeterminismChecker } from './merging.js';
 import type { Plan } from './plan.js';
@@ -89,6 +90,7 @@ export function runPlan(plan: Plan, ports: RunPorts): RunResult {
   settleGroup(world);
   if (plan.sql === 'on') settleDatabases(world);
   world.observeEnd();
+  checkProgress(world, plan);
   return {
     hash: recorder.hash.digest,
     operations: recorder.operations,

@@ -11,6 +11,9 @@ const FAULTS_MS = 30_000;
 const RECOVERY_MS = 180_000;
 /** The virtual milliseconds for which disks stay full. That is time for a takeover even on the slowest clocks. */
 const FULL_MS = 40_000;
+/** A majority must commit in each of this many periods of so many virtual milliseconds, while a fault lasts. */
+const PERIODS = 3;
+const PERIOD_MS = 5_000;
 const MACHINES_MAX = 7;
 
 export interface FailoverHistory {
@@ -21,6 +24,8 @@ export interface FailoverHistory {
   readonly acknowledgements: number;
   /** True if another member replaced a primary whose disk was full. */
   readonly hasTakeover: boolean;
+  /** True if a majority had to commit beside a fault that never ended. */
+  readonly hasLastingFault: boolean;
   /** True if a standby received WAL that it could not replay. */
   readonly hasStranded: boolean;
   /** The steps of operations at which a machine crashed. */
@@ -106,7 +111,7 @@ function byHand(work: (machine: Machine, random: Random) => void): Fault {
 export function playFailovers(seed: number, onTrace?: (line: string) => void): FailoverHistory {
   const world = new FailoverWorld(seed, onTrace);
   const { random, scheduler, checker, group } = world;
-  let hasTakeover = false;
+  let [hasTakeover, hasLastingFault] = [false, false];
   try {
     // Each history has its own subset of the faults, so that rare combinations occur often in some.
     const names = ['crash', ...Object.keys(FAULTS).filter(() => random.below(2) === 0)];
@@ -125,6 +130,7 @@ export function playFailovers(seed: number, onTrace?: (line: string) => void): F
     }
     if (checker.violation === null) recover(world);
     if (checker.violation === null && random.below(2) === 0) hasTakeover = fillDisks(world);
+    if (checker.violation === null) hasLastingFault = outlastFault(world);
   } catch (thrown) {
     checker.fail(`exception: ${messageOf(thrown)}`);
   }
@@ -134,6 +140,7 @@ export function playFailovers(seed: number, onTrace?: (line: string) => void): F
     epochs,
     acknowledgements: checker.promises,
     hasTakeover,
+    hasLastingFault,
     hasStranded: world.hasStranded,
     crashSteps: world.crashSteps,
   };
@@ -202,6 +209,32 @@ function fillDisks(world: FailoverWorld): boolean {
   for (const machine of full) machine.isFull = false;
   if (checker.violation === null) recover(world);
   return hasSuccessor;
+}
+
+/**
+ * Gives one voter of a healthy group a fault that never ends, most often the primary. The others must resume their
+ * commits, and then keep committing. Returns false if they are not a majority.
+ */
+function outlastFault(world: FailoverWorld): boolean {
+  const { group, checker, machines, random, scheduler } = world;
+  // The last faults may still be in effect.
+  scheduler.runUntil(world.now + FULL_MS / 2);
+  const [primary] = world.serving;
+  const { voters } = group.committed;
+  if (primary === undefined || voters.length < 3 || !isWhole(world)) return false;
+
+  const machine = random.below(4) === 0 ? world.machine(pickOf(voters, random)) : primary;
+  const name = pickOf(['suspension', 'isolation', 'bad setting'], random);
+  world.trace(`lasting ${name} at member ${machine.number}`);
+  FAULTS[name]?.(world, machine, 10 * RECOVERY_MS);
+  scheduler.runUntil(world.now + PERIOD_MS);
+  if (!untilCommits(world, machines)) return true;
+  for (let period = 0; period < PERIODS; period++) {
+    const before = checker.promises;
+    scheduler.runUntil(world.now + PERIOD_MS);
+    if (checker.promises === before) checker.fail(`commits stop during a lasting ${name} at member ${machine.number}`);
+  }
+  return true;
 }
 
 /** Draws members that stay down. The others are a quorum, of the group and of the voters that have a database. */

@@ -11,13 +11,14 @@ const STEPS = Object.entries({ copy: 4, fetch: 3, rewind: 3, promote: 3, initdb:
 );
 
 test('no acknowledged commit is lost, one primary serves, and a quorum recovers', { timeout: 3_600_000 }, () => {
-  let [epochs, acknowledgements, takeovers, stranded] = [0, 0, 0, 0];
+  let [epochs, acknowledgements, takeovers, stranded, lasting] = [0, 0, 0, 0, 0];
   const crashed = new Set();
   for (let seed = FIRST_SEED; seed < FIRST_SEED + COUNT; seed++) {
     const history = playFailovers(seed);
     expect(history.violation, `barista sim --postgres --seed ${seed}`).toBeNull();
     epochs += history.epochs;
     takeovers += Number(history.hasTakeover);
+    lasting += Number(history.hasLastingFault);
     stranded += Number(history.hasStranded);
     acknowledgements += history.acknowledgements;
     for (const step of history.crashSteps) crashed.add(step);
@@ -26,6 +27,7 @@ test('no acknowledged commit is lost, one primary serves, and a quorum recovers'
   expect(epochs).toBeGreaterThan(3 * COUNT);
   expect(acknowledgements).toBeGreaterThan(20 * COUNT);
   expect(takeovers).toBeGreaterThan(COUNT / 10);
+  expect(lasting).toBeGreaterThan(COUNT / 3);
   expect(stranded).toBeGreaterThan(COUNT / 50);
   if (COUNT >= 1_000) expect([...crashed]).toEqual(expect.arrayContaining(STEPS));
 });

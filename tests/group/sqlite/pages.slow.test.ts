@@ -26,7 +26,7 @@ function open(name: string) {
   const db = new DatabaseSync(path);
   db.exec('pragma journal_mode = wal; pragma wal_autocheckpoint = 0; pragma synchronous = off');
   db.exec('begin immediate; select count(*) from sqlite_schema; commit');
-  const file = new PageFile(path);
+  const file = new PageFile(path, db.prepare('pragma page_count').get().page_count);
   const put = (parts: readonly Uint8Array[]) => {
     let checksum = 0;
     for (const part of parts) {

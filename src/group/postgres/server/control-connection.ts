@@ -4,6 +4,9 @@ import { BaristaError, messageOf } from '../../../base/errors.js';
 /** Barista's own database role. Clients cannot log in as it. */
 export const OWN_ROLE = 'barista';
 
+/** The replication slot that keeps WAL for the other members. No standby streams from it: Barista advances it. */
+export const OWN_SLOT = 'barista_wal';
+
 /** The time within which a healthy server responds, in milliseconds. */
 export const RESPONSE_MS = 10_000;
 /** The milliseconds in which a login finishes after the release of a lock. */

@@ -14,6 +14,7 @@ import {
   DATABASES,
   LOCKED,
   OWN_ROLE,
+  OWN_SLOT,
   QueryError,
   type Row,
   sessionOptions,
@@ -21,7 +22,6 @@ import {
 } from './control-connection.js';
 import type { LinkedFiles } from './linked-files.js';
 import type { Postmaster } from './postmaster.js';
-import { OWN_SLOT } from './wal-retention.js';
 import type { Workspace } from './workspace.js';
 
 /** The milliseconds between two health checks. `drop database` waits 5 seconds for Barista's session to leave. */

@@ -3,27 +3,31 @@ import { join } from 'node:path';
 import { messageOf } from '../../../base/errors.js';
 import { freeBytes } from '../../../disk/node/free-bytes.js';
 import { formatLsn, type Lsn, parseLsn } from '../failover/timeline.js';
-import { type ControlConfig, ControlConnection, QueryError } from './control-connection.js';
-
-/** The replication slot that keeps WAL for the other members. No standby streams from it: Barista advances it. */
-export const OWN_SLOT = 'barista_wal';
+import { ControlConnection, OWN_SLOT, QueryError } from './control-connection.js';
+import type { Instance } from './instance.js';
 
 /** The slot is advanced at most once in this many milliseconds, and by at least this many bytes. */
-const ADVANCE_MS = 500;
+const ADVANCE_MS = 150;
 const ADVANCE_BYTES_MIN = 16 * 2 ** 20;
 /** The milliseconds after which a slot that has not moved is checked again. A user may have dropped it. */
 const CHECK_MS = 10_000;
+/** The milliseconds between two measurements of the WAL of a standby that accepts no queries. */
+const CROWDING_MS = 1_000;
 /** The milliseconds for which a standby that has disconnected counts as streaming. */
 const RECONNECT_MS = 5_000;
+
+/** The free space that does not count, because an import writes on until a checkpoint has removed the WAL. */
+const RESERVE_BYTES = 128 * 2 ** 20;
 
 /** The SQLSTATEs of a server whose `max_replication_slots` is used up, or is 0. */
 const NO_SLOT = ['53400', '55000'];
 
 const SLOT = `pg_get_replication_slots() where slot_name = '${OWN_SLOT}'`;
-const ENSURE_SLOT = `select pg_drop_replication_slot(slot_name) from ${SLOT} and (restart_lsn is null or wal_status = 'lost');
+const IS_USABLE = "restart_lsn is not null and wal_status <> 'lost'";
+const CREATE_SLOT = `select pg_drop_replication_slot(slot_name) from ${SLOT} and not (${IS_USABLE});
   select pg_create_physical_replication_slot('${OWN_SLOT}', true) where not exists (select from ${SLOT})`;
 const READ_SLOT = `select restart_lsn::text, pg_size_bytes(current_setting('wal_keep_size')),
-  pg_size_bytes(current_setting('max_slot_wal_keep_size')) from ${SLOT}`;
+  pg_size_bytes(current_setting('max_slot_wal_keep_size')) from ${SLOT} and ${IS_USABLE}`;
 
 interface Slot {
   readonly lsn: Lsn;
@@ -49,7 +53,7 @@ export class WalRetention {
   /** Null until it has been read. */
   #slot: Slot | null = null;
   #movedAt = Number.NEGATIVE_INFINITY;
-  #isMoving = false;
+  #isCreating = false;
   #failure: string | null = null;
   /** True from giving up WAL that the commit quorum needs, until the quorum has passed it. */
   #hasGivenUp = false;
@@ -68,7 +72,7 @@ export class WalRetention {
   /** Why the WAL that the commit quorum needs is not kept; null if it is. */
   get problem(): string | null {
     const what = 'it cannot keep the WAL that its standbys need, so commits may have to wait for a new copy';
-    if (this.#failure !== null) return `${what}: raise max_replication_slots (${this.#failure})`;
+    if (this.#failure !== null) return `${what}: ${this.#failure}`;
     return this.#hasGivenUp ? `${what}: free disk space, and check max_slot_wal_keep_size` : null;
   }
 
@@ -80,7 +84,7 @@ export class WalRetention {
   }
 
   /** Call it periodically at a primary whose WAL ends at `end`. */
-  keepAtPrimary(address: ControlConfig, end: Lsn, { streaming, quorum }: StandbyPositions): void {
+  keepAtPrimary(instance: Instance, end: Lsn, { streaming, quorum }: StandbyPositions): Promise<void> {
     const now = performance.now();
     this.#settledAt ??= now + RECONNECT_MS;
     for (const [name, lsn] of streaming) this.#standbys.set(name, { lsn, seenAt: now });
@@ -93,18 +97,18 @@ export class WalRetention {
     const target = this.#oldestThatFits(wanted, end);
     if (this.#slot !== null && target > needed) this.#hasGivenUp = true;
     else if (quorum !== null && quorum >= kept) this.#hasGivenUp = false;
-    this.#advance(address, this.#slot === null ? 0 : target);
+    return this.#advance(instance, this.#slot === null ? 0 : target);
   }
 
   /** Call it periodically at a standby. `wanted` is the primary's `keptFrom`. */
-  keepAtStandby(address: ControlConfig, replayed: Lsn, wanted: Lsn): void {
+  keepAtStandby(instance: Instance, replayed: Lsn, wanted: Lsn): Promise<void> {
     const kept = Math.max(wanted, this.#slot?.lsn ?? 0);
-    this.#advance(address, this.#slot === null ? 0 : this.#oldestThatFits([kept], replayed));
+    return this.#advance(instance, this.#slot === null ? 0 : this.#oldestThatFits([kept], replayed));
   }
 
   /** True if the slot of a standby that accepts no queries, and so cannot advance it, threatens to fill the disk. */
   isCrowding(): boolean {
-    if (performance.now() < this.#movedAt + ADVANCE_MS) return false;
+    if (performance.now() < this.#movedAt + CROWDING_MS) return false;
     this.#movedAt = performance.now();
     if (statSync(this.#slotFolder, { throwIfNoEntry: false }) === undefined) return false;
     const wal = join(this.#data, 'pg_wal');
@@ -124,33 +128,48 @@ export class WalRetention {
   /** Returns the lowest of the positions from which the WAL can be kept; `end` if there is none. */
   #oldestThatFits(positions: readonly Lsn[], end: Lsn): Lsn {
     const { keptBytes = 0, bytesMax = 0 } = this.#slot ?? {};
-    const room = Math.max(Math.min(freeBytes(join(this.#data, 'pg_wal')), bytesMax), keptBytes);
+    const spare = freeBytes(join(this.#data, 'pg_wal')) - RESERVE_BYTES;
+    // The slot moves in steps, so it may trail by that much even if no standby lags.
+    const room = Math.max(Math.min(spare, bytesMax), keptBytes, 2 * ADVANCE_BYTES_MIN);
     return Math.min(end, ...positions.filter((lsn) => end - lsn <= room));
   }
 
-  /** It works in the background on a connection of its own, because a slow disk must not look like a server that hangs. */
-  #advance(address: ControlConfig, lsn: Lsn): void {
+  /** It uses the open connection, because the slot must also move while the server admits no new one. */
+  async #advance(instance: Instance, lsn: Lsn): Promise<void> {
     const isDue = this.#slot === null ? this.#failure === null : lsn >= this.#slot.lsn + ADVANCE_BYTES_MIN;
-    if (this.#isMoving || performance.now() < this.#movedAt + (isDue ? ADVANCE_MS : CHECK_MS)) return;
-    this.#isMoving = true;
+    const dueAt = this.#movedAt + (isDue ? ADVANCE_MS : CHECK_MS);
+    // A refused statement would close the connection through which the role is repaired.
+    if (this.#isCreating || instance.isRoleDamaged || performance.now() < dueAt) return;
+    this.#movedAt = performance.now();
     const to = `'${formatLsn(lsn)}'`;
-    const advance = `select pg_replication_slot_advance(slot_name, ${to}) from ${SLOT} and restart_lsn < ${to}`;
-    void ControlConnection.once(address, `${ENSURE_SLOT}; ${advance}; ${READ_SLOT}`)
+    const [from, keptBytes, bytesMax] = await instance.row(
+      `select pg_replication_slot_advance(slot_name, ${to}) from ${SLOT} and ${IS_USABLE} and not active and restart_lsn < ${to};
+        ${READ_SLOT}`,
+    );
+    if (from === undefined) return this.#create(instance);
+
+    const limit = Number(bytesMax) < 0 ? Number.POSITIVE_INFINITY : Number(bytesMax);
+    this.#slot = { lsn: parseLsn(`${from}`), keptBytes: Number(keptBytes), bytesMax: limit };
+    this.#failure = null;
+  }
+
+  /** It works in the background, because it flushes files, and a slow disk must not look like a server that hangs. */
+  #create({ address }: Instance): void {
+    [this.#slot, this.#isCreating] = [null, true];
+    void ControlConnection.once(address, CREATE_SLOT)
       .then(
-        ([from, keptBytes, bytesMax]) => {
-          const limit = Number(bytesMax) < 0 ? Number.POSITIVE_INFINITY : Number(bytesMax);
-          this.#slot = { lsn: parseLsn(`${from}`), keptBytes: Number(keptBytes), bytesMax: limit };
+        () => {
           this.#failure = null;
         },
         (thrown: unknown) => {
-          // The server's other checks report any other error, and the next call tries again.
+          // The server's other checks report any other error.
           if (thrown instanceof QueryError && NO_SLOT.includes(thrown.state))
-            [this.#slot, this.#failure] = [null, messageOf(thrown)];
+            this.#failure = `raise max_replication_slots (${messageOf(thrown)})`;
+          else this.#movedAt = performance.now() + CHECK_MS;
         },
       )
       .finally(() => {
-        this.#isMoving = false;
-        this.#movedAt = performance.now();
+        this.#isCreating = false;
       });
   }
 }

@@ -9,8 +9,10 @@ import type { Instance } from './instance.js';
 /** The slot is advanced at most once in this many milliseconds, and by at least this many bytes. */
 const ADVANCE_MS = 150;
 const ADVANCE_BYTES_MIN = 16 * 2 ** 20;
-/** The milliseconds after which a slot that has not moved is checked again. A user may have dropped it. */
-const CHECK_MS = 10_000;
+/** The milliseconds after which a slot that has not moved is read again. A user may have dropped it, or changed its limits. */
+const CHECK_MS = 1_000;
+/** The pause in milliseconds after the slot could not be created. */
+const RETRY_MS = 10_000;
 /** The milliseconds between two measurements of the WAL of a standby that accepts no queries. */
 const CROWDING_MS = 1_000;
 /** The milliseconds for which a standby that has disconnected counts as streaming. */
@@ -136,7 +138,7 @@ export class WalRetention {
 
   /** It uses the open connection, because the slot must also move while the server admits no new one. */
   async #advance(instance: Instance, lsn: Lsn): Promise<void> {
-    const isDue = this.#slot === null ? this.#failure === null : lsn >= this.#slot.lsn + ADVANCE_BYTES_MIN;
+    const isDue = this.#slot === null || lsn >= this.#slot.lsn + ADVANCE_BYTES_MIN;
     const dueAt = this.#movedAt + (isDue ? ADVANCE_MS : CHECK_MS);
     // A refused statement would close the connection through which the role is repaired.
     if (this.#isCreating || instance.isRoleDamaged || performance.now() < dueAt) return;
@@ -165,7 +167,7 @@ export class WalRetention {
           // The server's other checks report any other error.
           if (thrown instanceof QueryError && NO_SLOT.includes(thrown.state))
             this.#failure = `raise max_replication_slots (${messageOf(thrown)})`;
-          else this.#movedAt = performance.now() + CHECK_MS;
+          this.#movedAt = performance.now() + RETRY_MS;
         },
       )
       .finally(() => {

@@ -19,7 +19,8 @@ let folder: string;
 beforeAll(() => {
   folder = mkdtempSync(join(tmpdir(), 'barista-guide-'));
   mkdirSync(PROGRAMS, { recursive: true });
-  for (const recipe of ['bookings/bookings.js', 'bookings/commands.js', 'bookings/primary.js', 'tickets/tickets.js'])
+  const bookings = ['bookings', 'commands', 'primary'].flatMap((it) => [`bookings/${it}.js`, `bookings/${it}.d.ts`]);
+  for (const recipe of [...bookings, 'tickets/tickets.js'])
     copyFileSync(join(ROOT, 'examples', recipe), join(PROGRAMS, basename(recipe)));
   for (const { name, program } of PAGES) writeFileSync(join(PROGRAMS, `${name}.ts`), program);
 });

@@ -8,17 +8,18 @@ import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { basename, delimiter, join } from 'node:path';
+import { basename, delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const PEERS = ['kysely@0.28', 'drizzle-orm@0.45', 'mongodb@6', 'react'];
 const PAGE = `'use client';
 import { openDevice } from 'barista/device';
-import { useDevice } from 'barista/react';
+import { useDevice, useStatus } from 'barista/react';
 
 export default function Page() {
-  return <p>{\`\${typeof openDevice} and \${typeof useDevice}\`}</p>;
+  const { device } = useDevice(() => openDevice({ name: 'pad', servers: ['/sync'] }), []);
+  return <p>{useStatus(device).link}</p>;
 }
 `;
 
@@ -93,15 +94,16 @@ const TOOLS = {
     // Outside the project, the server cannot use its node_modules.
     const deployed = join(fresh(), 'site');
     renameSync(join(folder, '.next/standalone'), deployed);
-    const port = await freePort();
-    const options = { cwd: deployed, env: { ...env, HOSTNAME: '127.0.0.1', PORT: `${port}` } };
-    const server = spawn('node', ['server.js'], { ...options, stdio: ['ignore', 'pipe', 'inherit'] });
-    try {
-      await Promise.race([once(server.stdout, 'data'), once(server, 'exit')]);
-      assert.match(await (await fetch(`http://127.0.0.1:${port}`)).text(), /<p>function and function<\/p>/);
-    } finally {
-      server.kill('SIGKILL');
-    }
+    await checkSite(deployed, ['server.js'], { '/': /<p>connecting<\/p>/ });
+
+    const page = readFileSync(join(ROOT, 'docs/guide/frameworks.md'), 'utf8');
+    const [, route, path] = /^```jsx\n(\/\/ (app\/\S+)\n.*?)^```/ms.exec(page);
+    mkdirSync(dirname(join(folder, path)));
+    writeFileSync(join(folder, path), route);
+    rmSync(join(folder, 'next.config.mjs'));
+    run(folder, 'npx', 'next', 'build');
+    const start = ['node_modules/next/dist/bin/next', 'start', '--hostname', '127.0.0.1'];
+    await checkSite(folder, start, { '/': /<p>connecting<\/p>/, '/job': /^Mill Lane$/ });
     return run(folder, 'node', '-p', "require('next/package.json').version");
   },
 
@@ -111,6 +113,20 @@ const TOOLS = {
     return run(folder, 'npx', 'jest', '--version');
   },
 };
+
+/** Starts a server of Next.js, and compares the response for each path with its pattern. */
+async function checkSite(cwd, words, expected) {
+  const port = await freePort();
+  const options = { cwd, env: { ...env, HOSTNAME: '127.0.0.1', PORT: `${port}` } };
+  const server = spawn('node', words, { ...options, stdio: ['ignore', 'pipe', 'inherit'] });
+  try {
+    await Promise.race([once(server.stdout, 'data'), once(server, 'exit')]);
+    for (const [path, pattern] of Object.entries(expected))
+      assert.match(await (await fetch(`http://127.0.0.1:${port}${path}`)).text(), pattern);
+  } finally {
+    server.kill('SIGKILL');
+  }
+}
 
 async function freePort() {
   const server = createServer().listen(0, '127.0.0.1');

@@ -299,7 +299,8 @@ export const CATALOGUE = {
   },
   ERR_NO_ROOM: {
     when: "There is no room for an attachment's content, or for a peer's snapshot.",
-    advice: 'Free some space, then put the attachment again; a snapshot continues by itself. No key has changed, and other writes continue.',
+    advice:
+      'Free some space, then put the attachment again; a snapshot continues by itself. No key has changed, and other writes continue.',
   },
   ERR_OUTPUT: {
     when: 'The output cannot be written to standard output or to the output file.',

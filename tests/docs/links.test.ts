@@ -111,9 +111,9 @@ test('each source file that a page of docs/ names exists', () => {
   expect(missing).toEqual([]);
 });
 
-test('each of the ten promises names tests that exist', () => {
+test('each of the eleven promises names tests that exist', () => {
   const [, ...promises] = pages.get('docs/start/promises.md').split(/^\d+\. /m);
-  expect(promises).toHaveLength(10);
+  expect(promises).toHaveLength(11);
   for (const promise of promises) {
     const tests = [...promise.matchAll(/`(\S+\.test\.ts)`/g)].map(([, name]) => `tests/${name}`);
     expect(tests, promise).not.toEqual([]);

@@ -23,7 +23,7 @@ export async function openStory(seed = 1) {
       arrive();
       if (--left === 0) story.part();
     };
-    return { ...pipe, send: (sender, arrive) => pipe.send(sender, counted(arrive)) };
+    return { ...pipe, send: (sender, bytesOf, arrive) => pipe.send(sender, bytesOf, counted(arrive)) };
   });
   const cluster = createCluster({ seed, now: Date.UTC(2027, 0, 1) });
   const story = {

@@ -266,10 +266,10 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   sqlDatabases: { 1: text('s'), 2: i32(1) },
   handOver: { 1: i64(1) },
   controlPostgres: { 1: i32(1), 2: i64(1) },
-  rescue: { 1: text('id'), 2: text('next') },
+  rescue: { 1: text('id'), 2: text('next'), 3: i64(0) },
   leave: { 1: text('id') },
   fence: { 1: text('id'), 2: i64(1), 3: list(WireType.string, []) },
-  resume: { 1: text('id'), 2: text('next'), 3: i64(1), 4: list(WireType.struct, []), 5: i64(0) },
+  resume: { 1: text('id'), 2: text('next'), 3: i64(1), 4: list(WireType.struct, []), 5: i64(0), 6: bool(false) },
   backup: { 1: text('shop'), 2: i64(0), 3: i64(0), 4: bool(false), 5: bool(false), 6: bool(false) },
 };
 

@@ -142,6 +142,19 @@ describe('the log of a replica', () => {
     expect(b.status.logSize).toBeLessThan(1_500 * 1.02);
   });
 
+  test('has steps from the moment that a link fails, although no pull has failed yet', () => {
+    const [van, office] = [replicaOf('van'), replicaOf('office')];
+    introduce([van, office]);
+    pull(office, van);
+    for (let sale = 1; sale <= 100; sale++) {
+      van.accept(put('till', 2 * sale, `sale/${sale}`, FILLER.repeat(10)), sale);
+      van.accept(put('till', 2 * sale + 1, 'position', FILLER), sale);
+    }
+    for (let visits = 0; visits < 10; visits++) visit(office, van);
+    expect(salesAt(office)).toBeGreaterThan(10);
+    expect(salesAt(office)).toBeLessThan(50);
+  });
+
   test('without a peer keeps at most a fifth more bytes', () => {
     const a = replicaOf('a');
     overwrite(a, () => undefined);

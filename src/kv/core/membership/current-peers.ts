@@ -22,6 +22,10 @@ export class CurrentPeers {
     this.#parts = parts;
   }
 
+  get uptime(): number {
+    return this.#parts.uptime();
+  }
+
   /** Records that the peer has, or is about to get, all of this replica's writes. */
   caughtUp(peer: ReplicaId): void {
     this.#currentAt.set(peer, this.#parts.uptime());
@@ -38,11 +42,18 @@ export class CurrentPeers {
   }
 
   get pace(): PeerPace {
-    const { members, linked, uptime } = this.#parts;
+    if (this.#peers.length === 0) return 'none';
+    return this.heardAt > this.#parts.uptime() - CURRENT_MS ? 'current' : 'lagging';
+  }
+
+  /** The uptime since which every peer has been found current. */
+  get heardAt(): number {
+    return Math.min(...this.#peers.map((peer) => this.#currentAt.get(peer) ?? Number.NEGATIVE_INFINITY));
+  }
+
+  get #peers(): readonly string[] {
+    const { members, linked } = this.#parts;
     const isRetired = (peer: ReplicaId): boolean => members.latestOf(peer) > 0 && !members.hasMember(peer);
-    const peers = [...linked, ...this.#currentAt.keys()].filter((peer) => !isRetired(peer as ReplicaId));
-    const since = uptime() - CURRENT_MS;
-    if (peers.length === 0) return 'none';
-    return peers.every((peer) => (this.#currentAt.get(peer) ?? since) > since) ? 'current' : 'lagging';
+    return [...linked, ...this.#currentAt.keys()].filter((peer) => !isRetired(peer as ReplicaId));
   }
 }

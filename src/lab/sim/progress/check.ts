@@ -49,6 +49,8 @@ interface Site {
   /** When that run was first seen. */
   startedAt: number;
   servedAt: number;
+  /** See `StorySizes`. */
+  wholeBytes: number;
   /** The batches since the last look. A loss of power may still undo them. */
   readonly taken: (Arrival & { readonly peer: string })[];
   readonly from: Map<string, Inbound>;
@@ -160,7 +162,10 @@ export class ProgressCheck {
     for (const site of this.#sites.values()) {
       const { machine, showing } = site;
       // What a replica shows before its flush may be undone.
+      const shownBytes = showing.bytes;
       const fresh = machine.isSettled ? showing.look(this.#story) : [];
+      if ([...site.from.values()].some(({ arrivals }) => arrivals.isInSnapshot))
+        site.wholeBytes = Math.max(site.wholeBytes, showing.bytes - shownBytes);
       if (machine.isSettled) this.#checkService(site, fresh.length > 0 || site.taken.length > 0);
     }
 
@@ -186,6 +191,7 @@ export class ProgressCheck {
       run: null,
       startedAt: 0,
       servedAt: 0,
+      wholeBytes: 0,
       taken: [],
       from: new Map(),
     };
@@ -253,8 +259,8 @@ export class ProgressCheck {
     }
   }
 
-  #sizesAt({ showing }: Site): StorySizes {
-    return { bytes: showing.bytes, overwrittenBytes: this.#overwrittenBytes };
+  #sizesAt({ showing, wholeBytes }: Site): StorySizes {
+    return { bytes: showing.bytes, overwrittenBytes: this.#overwrittenBytes, wholeBytes };
   }
 
   /** A replica that has been whole serves its residents. A new one may refuse, but must not pass for empty. */

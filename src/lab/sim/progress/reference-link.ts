@@ -21,6 +21,8 @@ export interface StorySizes {
   readonly bytes: number;
   /** One value of each key that was written more than once. */
   readonly overwrittenBytes: number;
+  /** The most that has appeared at once at the sender with a snapshot. It passes that on as one step. */
+  readonly wholeBytes: number;
 }
 
 /**
@@ -86,14 +88,15 @@ export class ReferenceLink {
   }
 
   /** Forgets the writes that have been shown. Returns the oldest other one if it is overdue, else null. */
-  overdue(isShown: (write: StoryWrite) => boolean, { bytes, overwrittenBytes }: StorySizes): StoryWrite | null {
+  overdue(isShown: (write: StoryWrite) => boolean, sizes: StorySizes): StoryWrite | null {
+    const { bytes, overwrittenBytes, wholeBytes } = sizes;
     let oldest = this.#queue[this.#head];
     while (oldest !== undefined && isShown(oldest.write)) oldest = this.#queue[++this.#head];
     if (oldest === undefined) {
       this.#queue.length = this.#head = this.#end = this.#snapshotEnd = 0;
       return null;
     }
-    const stepBytes = STEP_BYTES + STEP_FRACTION * bytes + OVERWRITTEN_FACTOR * overwrittenBytes;
+    const stepBytes = STEP_BYTES + STEP_FRACTION * bytes + OVERWRITTEN_FACTOR * overwrittenBytes + wholeBytes;
     const due = Math.max(oldest.end, this.#snapshotEnd) + stepBytes + this.#bytesIn(this.#latencyMs);
     return this.#carried > due ? oldest.write : null;
   }

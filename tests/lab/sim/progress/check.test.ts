@@ -72,7 +72,7 @@ describe('the reference link', () => {
 
   /** The seconds of a link of 3 kB/s after which the first of 300 writes of 1 kB is overdue. */
   function secondsUntilDue(eachSecond: (link: ReferenceLink, sizes) => void): number {
-    const [link, sizes] = [new ReferenceLink(1_000), { bytes: 300_000, overwrittenBytes: 0 }];
+    const [link, sizes] = [new ReferenceLink(1_000), { bytes: 300_000, overwrittenBytes: 0, wholeBytes: 0 }];
     for (let i = 0; i < 300; i++) link.add(write(1_000));
     let seconds = 0;
     for (; link.overdue(() => false, sizes) === null && seconds < 10_000; seconds++) {

@@ -13,6 +13,16 @@ describe('sync under faults that never end', () => {
     expect(checked['progress-bounds']).toBeGreaterThan(0);
   });
 
+  it.each([
+    [9100051, 'a session reads the pages of a lost sender'],
+    [9100083, 'attempts to reach a retired sender go unanswered'],
+    [9100087, 'another peer has left a transfer that ends beyond the milestones'],
+    [9200041, 'an idle replica loses power while it waits for the horizon'],
+    [9300123, 'a link fails unnoticed'],
+  ])('makes progress in seed %i, in which %s', (seed) => {
+    expect(judge(drawStory(seed)).violations).toEqual([]);
+  });
+
   it('makes progress in drawn stories, which cut and resume logs and snapshots', () => {
     const verdicts = Array.from({ length: 20 }, (_, i) => judge(drawStory(i + 1)));
     expect(verdicts.flatMap(({ violations }, i) => violations.map((it) => `${i + 1}: ${it.message}`))).toEqual([]);

@@ -48,10 +48,10 @@ export class LocalStore {
     return value === null ? null : lossyTextOf(value);
   }
 
-  /** Accepts a batch, or throws. The batches of one tick become visible and durable together. */
+  /** Accepts a batch, or throws. The batches of one tick become visible and durable together, also at peers. */
   write(parts: readonly Part[]): void {
     const request = { client: this.#client, clientTime: ++this.#clientTime, after: 0, needs: null };
-    const error = this.driver.accept({ ...request, parts });
+    const error = this.driver.accept({ ...request, parts }, true);
     if (error !== null) throw error;
   }
 

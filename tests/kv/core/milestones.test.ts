@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
+import { pullAhead } from '../../../src/kv/core/anti-entropy/pull-ahead.js';
 import { get, homeOf, introduce, LIMITS, openOver, pull, put, replicaOf, serve, settle, store } from './replicas.js';
 import { DAY, put as putOf, Sites } from './sites.js';
 
@@ -101,6 +102,19 @@ describe('a log that arrives in several batches', () => {
       office.replica = openOver(office.storage, 'office');
     }
     expect(store(office.replica)).toHaveLength(20);
+  });
+
+  test('is resumed by pipelined requests, whose vector is outdated', () => {
+    const [van, office] = [replicaOf('van'), replicaOf('office')];
+    sell(van, 1, 100);
+    const received = [];
+    for (let request = office.nextPull('van', { writesMax: 2, bytesMax: 6_000 }); request !== null; ) {
+      const batch = serve(van, request);
+      expect(batch.resumed).toBe(received.length > 0);
+      received.push(...batch.writes);
+      request = pullAhead(request, batch);
+    }
+    expect(received).toHaveLength(van.status.logSize);
   });
 
   test('has steps although the interrupted transfer of another peer ends beyond them', () => {

@@ -51,6 +51,8 @@ interface Site {
   servedAt: number;
   /** See `StorySizes`. */
   wholeBytes: number;
+  /** True if it has replaced a disk. Its peers may have kept few milestones, since nobody lagged then. */
+  readonly isLate: boolean;
   /** The batches since the last look. A loss of power may still undo them. */
   readonly taken: (Arrival & { readonly peer: string })[];
   readonly from: Map<string, Inbound>;
@@ -192,6 +194,7 @@ export class ProgressCheck {
       startedAt: 0,
       servedAt: 0,
       wholeBytes: 0,
+      isLate: this.#sites.has(machine.id),
       taken: [],
       from: new Map(),
     };
@@ -292,7 +295,7 @@ export class ProgressCheck {
     const shown = arrivals.takeShown((write) => showing.has(write) || hasAppeared(machine, write));
     if (isOnlySource) arrivals.countEarly(shown.filter(showing.has).length);
     if (inbound.spell === null) arrivals.cut();
-    const late = reference.overdue(showing.has, this.#sizesAt(sender));
+    const late = reference.overdue(showing.has, this.#sizesAt(sender), site.isLate);
     if (!this.#isDemanding) return;
 
     this.#parts.network.recorder.looked('progress-bounds');

@@ -14,6 +14,8 @@ const STEP_BYTES = 16 * 1024;
 /** A step may also be this fraction of the sender's data, and this multiple of the values that clients overwrite. */
 const STEP_FRACTION = 1 / 64;
 const OVERWRITTEN_FACTOR = 8;
+/** That multiple for writes that were made while all peers were current. */
+const CURRENT_FACTOR = 512;
 
 /** The sizes in a story that the size of a step follows from. */
 export interface StorySizes {
@@ -88,7 +90,7 @@ export class ReferenceLink {
   }
 
   /** Forgets the writes that have been shown. Returns the oldest other one if it is overdue, else null. */
-  overdue(isShown: (write: StoryWrite) => boolean, sizes: StorySizes): StoryWrite | null {
+  overdue(isShown: (write: StoryWrite) => boolean, sizes: StorySizes, wereCurrent = false): StoryWrite | null {
     const { bytes, overwrittenBytes, wholeBytes } = sizes;
     let oldest = this.#queue[this.#head];
     while (oldest !== undefined && isShown(oldest.write)) oldest = this.#queue[++this.#head];
@@ -96,7 +98,8 @@ export class ReferenceLink {
       this.#queue.length = this.#head = this.#end = this.#snapshotEnd = 0;
       return null;
     }
-    const stepBytes = STEP_BYTES + STEP_FRACTION * bytes + OVERWRITTEN_FACTOR * overwrittenBytes + wholeBytes;
+    const factor = wereCurrent ? CURRENT_FACTOR : OVERWRITTEN_FACTOR;
+    const stepBytes = STEP_BYTES + STEP_FRACTION * bytes + factor * overwrittenBytes + wholeBytes;
     const due = Math.max(oldest.end, this.#snapshotEnd) + stepBytes + this.#bytesIn(this.#latencyMs);
     return this.#carried > due ? oldest.write : null;
   }

@@ -19,7 +19,6 @@ describe('sync under faults that never end', () => {
     [9100087, 'another peer has left a transfer that ends beyond the milestones'],
     [9200041, 'an idle replica loses power while it waits for the horizon'],
     [9300123, 'a link fails unnoticed'],
-    [9400140, 'pipelined requests continue a step of several batches'],
   ])('makes progress in seed %i, in which %s', (seed) => {
     expect(judge(drawStory(seed)).violations).toEqual([]);
   });

@@ -490,7 +490,7 @@ describe('status', () => {
     const facts = [
       'replica till 7#1',
       'cluster bar',
-      'protocol 6',
+      'protocol 5',
       'tie-break higher',
       'clock logical',
       'retry-window 600000ms',
@@ -506,11 +506,12 @@ describe('status', () => {
     expect(await barista(['status', '--at', at])).toMatchObject(done(`${facts.join('\n')}\n`));
 
     const { out } = await barista(['status', '--json', '--at', at]);
+    const backlog = { left: 0, hidden: 0, arrivedAt: null, stalledMs: 0 };
     expect(JSON.parse(out)).toEqual({
       id: 'till 7',
       incarnation: 1,
       cluster: 'bar',
-      protocol: 6,
+      protocol: 5,
       tieBreak: 'higher',
       clock: 'logical',
       retryWindowMs: 600_000,
@@ -524,7 +525,7 @@ describe('status', () => {
       retired: [],
       lacks: [],
       seen: [{ id: 'till 7', incarnation: 1, time: 1 }],
-      links: [{ id: 'hub', host: '::1', port: 7071, lastError: null, drift: null, progress: null }],
+      links: [{ id: 'hub', host: '::1', port: 7071, lastError: null, drift: null, progress: null, backlog }],
     });
   });
 

@@ -171,7 +171,7 @@ describe('a connection', () => {
 
   test('stays consistent after a call or a reply that cannot be encoded', async () => {
     const connection = await connected((request, done) =>
-      done(succeed({ ...batchOf(request.seen), left: request.seen.size === 101 ? -1 : null })),
+      done(succeed({ ...batchOf(request.seen), edition: request.seen.size === 101 ? -1 : 1 })),
     );
     await pull(connection, vectorOf(100));
     const send = (request: PullRequest) => errorOf((ms, done) => connection.pull(request, ms, done));

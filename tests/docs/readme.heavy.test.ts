@@ -37,13 +37,17 @@ test('the script prints what the quickstart says', async () => {
 
 test('the table of ideas names files that exist, and scripts that pass', async () => {
   const rows = [...readme.matchAll(/^\|[^|]+\| `([^`]+)` \| `([^`]+)` \|$/gm)];
-  expect(rows.length).toBe(11);
+  expect(rows.length).toBe(12);
   expect(rows.map(([, file]) => file).filter((file) => !existsSync(join(ROOT, file)))).toEqual([]);
   const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
   for (const [, , command] of rows) {
     const [program, first, ...words] = command.split(' ');
     if (program === 'npm') expect(scripts).toHaveProperty([words[0]]);
-    else if (first === 'barista') expect(await run(process.execPath, [CLI, ...words], ROOT)).toMatch(/^1 passed in/m);
+    else if (words[0] === 'sim') {
+      const folder = project();
+      expect(await run(process.execPath, [CLI, ...words], folder)).toMatch(/^seed 1 ok$/m);
+      expect(readFileSync(join(folder, words.at(-1)), 'utf8')).toContain('<svg');
+    } else if (first === 'barista') expect(await run(process.execPath, [CLI, ...words], ROOT)).toMatch(/^1 passed in/m);
   }
 });
 

@@ -163,7 +163,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
       )) === 'ERR_BEHIND';
     await eventually('it has taken the first part', isBehind);
     expect(await errorOf(session.get('folded/0', { timeoutMs: 250 }))).toMatchObject({ code: 'ERR_BEHIND' });
-    await session.merge('folded/0', '{"seen":true}');
+    await session.put('folded/0', '{"seen":true}');
     await behind.sessions.importBundle(bundle, { timeoutMs: 20_000 });
     const read = await session.getMany(['folded/0', 'folded/1', 'folded/2']);
     expect(read.kind === 'found' && read.values.size).toBe(3);

@@ -54,7 +54,7 @@ beforeEach(() => {
   late = homeOf('late', NO_WINDOW);
   step(ahead, MANY.writesMax);
   step(ahead, 2);
-  expect(late.replica.status.base).toBe(ahead.status.base);
+  expect(late.replica.status.staged).toHaveLength(1);
   late.replica.interrupted(ahead.id);
 });
 
@@ -65,7 +65,7 @@ for (const steps of [1, 2]) {
     const rest = serve(ahead, request);
     expect(rest.more).toBe(false);
     for (let i = 0; i < steps; i++) step(behind, 100);
-    expect(late.replica.status.base).toBe(ahead.status.base);
+    expect(late.replica.status.staged).toHaveLength(1);
     late.replica.integrate(ahead.id, request, rest, 0);
     expectAll();
   });

@@ -3,7 +3,7 @@ import { HOUR_MS, noticesAt, openStory, salesIn, scanOf, sessionsAt, useEveryRea
 
 test.each([
   ['log', 1, /hides \d+ writes of van/],
-  ['snapshot', 48, /received so far \(\d+\) are hidden/],
+  ['snapshot', 48, /received so far \(\d+\) are stored, but hidden/],
 ])('both sides serve every read an hour after a %s transfer was cut, after each message', async (_, days, notice) => {
   let unfinished = 0;
   const shown = new Set();

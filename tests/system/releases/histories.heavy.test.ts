@@ -75,8 +75,8 @@ test('a directory and a backup of 0.4.0 open whole, and its replicas sync with u
   await expectRounds(office, 2 * ROUNDS);
   await write(office, 2 * ROUNDS);
   await stop(office);
-  expect(formatOf('office')).toBe(6);
-  await expect(start('office', released)).rejects.toThrow('format 6');
+  expect(formatOf('office')).toBe(7);
+  await expect(start('office', released)).rejects.toThrow('format 7');
 
   office = await start('office', CLI);
   const till = await start('till', released);

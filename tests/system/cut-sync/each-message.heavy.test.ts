@@ -50,5 +50,8 @@ test.each([
     }
     await story.close();
   }
-  expect([unfinished > 0, shown.size > 2]).toEqual([true, true]);
+  expect(unfinished).toBeGreaterThan(0);
+  // A log appears in steps. The snapshot, which has the first 8 sales, appears whole.
+  if (days === 1) expect(shown.size).toBeGreaterThan(2);
+  else expect([...shown].filter((sales) => sales > 0 && sales < 8)).toEqual([]);
 });

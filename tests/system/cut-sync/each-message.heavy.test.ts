@@ -50,8 +50,7 @@ test.each([
     }
     await story.close();
   }
-  expect(unfinished).toBeGreaterThan(0);
-  // A log appears in steps. The snapshot, which has the first 8 sales, appears whole.
-  if (days === 1) expect(shown.size).toBeGreaterThan(2);
-  else expect([...shown].filter((sales) => sales > 0 && sales < 8)).toEqual([]);
+  // A log appears in steps, and each of these batches has whole steps. The snapshot has the first 8 sales.
+  if (days === 1) expect([unfinished, shown.size > 2]).toEqual([0, true]);
+  else expect([unfinished > 0, [...shown].filter((sales) => sales > 0 && sales < 8)]).toEqual([true, []]);
 });

@@ -66,7 +66,7 @@ export class GroupHost {
   readonly #watches: WatchRegistry;
   readonly #stall: StallTimer;
   readonly #progress = new LogProgress();
-  /** The member to which this one has last transferred its leadership, and in which epoch. */
+  /** The target and the epoch of this member's last leadership transfer. */
   #transfer: { readonly to: MemberNumber; readonly epoch: number } | null = null;
   /** The highest version of the commands that this member's log has held. */
   #logVersion = 1;

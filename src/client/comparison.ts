@@ -44,6 +44,8 @@ export interface Comparison {
   readonly different: { readonly key: string; readonly shown: readonly KeyState[] } | null;
   /** The number of unsettled keys: a replica is missing writes to them, so they cannot be compared yet. */
   readonly moving: number;
+  /** True if there are keys, and all of them are unsettled. Nothing has then been found equal. */
+  readonly isVoid: boolean;
   /** False if the comparison was abandoned because too many keys were unsettled. */
   readonly isWhole: boolean;
 }
@@ -80,7 +82,8 @@ class Comparator {
   readonly #sleep: (ms: number) => Promise<unknown>;
   #asOf = 0;
   #keys = 0;
-  #unsettled: KeyPosition[] = [];
+  /** `isCounted`: the first replica has a value, so `#keys` includes it. */
+  #unsettled: (KeyPosition & { readonly isCounted: boolean })[] = [];
 
   constructor(replicas: readonly ComparedReplica[], sleep: (ms: number) => Promise<unknown>) {
     const [first, ...others] = replicas;
@@ -92,7 +95,9 @@ class Comparator {
 
   async run(): Promise<Comparison> {
     const different = (await this.#compare(null, null, 0)) ?? (await this.#recheck());
-    return { keys: this.#keys, different, moving: this.#unsettled.length, isWhole: !this.#isAbandoned };
+    const moving = this.#unsettled.length;
+    const isVoid = moving > 0 && this.#unsettled.filter(({ isCounted }) => isCounted).length >= this.#keys;
+    return { keys: this.#keys, different, moving, isVoid, isWhole: !this.#isAbandoned };
   }
 
   get #isAbandoned(): boolean {
@@ -200,14 +205,13 @@ class Comparator {
    * Returns the key if replication lag does not explain why its values differ. A write may arrive between two replies,
    * so the key is rechecked first.
    */
-  async #checkKey(position: KeyPosition, replies: readonly DigestReply[]): Promise<Difference | null> {
-    const { key, after } = position;
+  async #checkKey({ key, after }: KeyPosition, replies: readonly DigestReply[]): Promise<Difference | null> {
     for (let checks = 1, responses = replies; ; checks++) {
       const found = responses.map(({ ranges }) => ranges.find(({ end, only }) => only !== undefined && end === key));
       const [first, ...others] = found.map((range) => (range === undefined || range.keys === 0 ? null : range.digest));
       if (others.every((digest) => digest === first)) return null;
       if (isUnsettled(found, responses)) {
-        this.#unsettled.push(position);
+        this.#unsettled.push({ key, after, isCounted: first !== null });
         return null;
       }
       if (checks === CHECKS) {

@@ -100,7 +100,7 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
       lacks,
       ...(unclaimed.length === 0 ? {} : { unclaimed }),
       upTo: lacks.length > 0 ? null : Math.max(0, ...replicas.map(({ status }) => status.seen.highestTime())),
-      isWhole: isWhole && comparison.isWhole && unclaimed.length === 0,
+      isWhole: isWhole && comparison.isWhole && !comparison.isVoid && unclaimed.length === 0,
       isAborted: !comparison.isWhole,
       sent: sum('sent'),
       received: sum('received'),

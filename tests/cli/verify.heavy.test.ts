@@ -116,6 +116,7 @@ test('a lagging replica is distinguished from a divergent one', async () => {
   await link(a, b);
   await a.put('both', 'have it');
   await a.put('gone', 'later');
+  await a.put('settled', 'stays');
   await pull(b);
   await a.put('new', 'here alone');
   await a.put('both', 'changed');
@@ -124,9 +125,21 @@ test('a lagging replica is distinguished from a divergent one', async () => {
     status: 0,
     result: 'equal',
     upTo: null,
-    lacks: [{ replica: 'b#1', origin: 'a#1', after: 2 }],
+    lacks: [{ replica: 'b#1', origin: 'a#1', after: 3 }],
     moving: 3,
   });
+});
+
+test('there is no verdict if a replica lacks writes on every key', async () => {
+  const [a, b] = [await replica('a'), await replica('b')];
+  await link(a, b);
+  await a.put('only', 'here');
+  const unknown = { status: 2, result: 'unknown', moving: 1, error: expect.stringContaining('no key was compared') };
+  expect(await verify(a.at)).toMatchObject(unknown);
+  expect(await verify(b.at)).toMatchObject(unknown);
+  await pull(b);
+  await b.put('other', 'there');
+  expect(await verify(a.at)).toMatchObject({ status: 0, result: 'equal', moving: 1 });
 });
 
 /** Two replicas that hold different writes under the same stamps, since two machines issued them. */

@@ -39,6 +39,9 @@ export async function verify(
     if (report.isAborted) {
       const message = 'the comparison was aborted: a replica is missing writes on thousands of keys';
       warn('barista: ', new BaristaError('ERR_BEHIND', message));
+    } else if (report.isVoid) {
+      const message = 'no key was compared: each has writes that a replica is missing';
+      warn('barista: ', new BaristaError('ERR_BEHIND', message));
     }
     if (report.unclaimed !== undefined) {
       const message =
@@ -96,7 +99,8 @@ function verdictOf({ isWhole, upTo, hasDates, noContent }: Report): readonly str
   return [upTo === null ? 'equal but for what some lack' : `equal up to ${formatTime(upTo, hasDates)}`];
 }
 
-function formatJson({ hasDates: _, isAborted: __, isWhole, replicas, lacks, different, ...report }: Report): string {
+function formatJson(all: Report): string {
+  const { hasDates: _, isAborted: __, isVoid: ___, isWhole, replicas, lacks, different, ...report } = all;
   const result = different !== null || report.noContent?.length ? 'different' : isWhole ? 'equal' : 'unknown';
   const shown = (different?.shown ?? []).map(({ origin, stamp }) => {
     return { replica: origin, stamp: stamp === null ? null : stampFields(stamp) };

@@ -1,5 +1,5 @@
 import type { ReplicaId } from '../../../base/ids.js';
-import type { PeerPace } from '../log/milestones.js';
+import type { Peers } from '../log/milestones.js';
 import type { Membership } from './membership.js';
 
 /** While writes continue, a replica pulls from each peer more often than this. */
@@ -22,10 +22,6 @@ export class CurrentPeers {
     this.#parts = parts;
   }
 
-  get uptime(): number {
-    return this.#parts.uptime();
-  }
-
   /** Records that the peer has, or is about to get, all of this replica's writes. */
   caughtUp(peer: ReplicaId): void {
     this.#currentAt.set(peer, this.#parts.uptime());
@@ -41,19 +37,13 @@ export class CurrentPeers {
     this.#currentAt.set(peer, null);
   }
 
-  get pace(): PeerPace {
-    if (this.#peers.length === 0) return 'none';
-    return this.heardAt > this.#parts.uptime() - CURRENT_MS ? 'current' : 'lagging';
-  }
-
-  /** The uptime since which every peer has been found current. */
-  get heardAt(): number {
-    return Math.min(...this.#peers.map((peer) => this.#currentAt.get(peer) ?? Number.NEGATIVE_INFINITY));
-  }
-
-  get #peers(): readonly string[] {
+  get standing(): Peers {
     const { members, linked } = this.#parts;
+    const uptime = this.#parts.uptime();
     const isRetired = (peer: ReplicaId): boolean => members.latestOf(peer) > 0 && !members.hasMember(peer);
-    return [...linked, ...this.#currentAt.keys()].filter((peer) => !isRetired(peer as ReplicaId));
+    const peers = [...linked, ...this.#currentAt.keys()].filter((peer) => !isRetired(peer as ReplicaId));
+    const heardAt = Math.min(...peers.map((peer) => this.#currentAt.get(peer) ?? Number.NEGATIVE_INFINITY));
+    if (peers.length === 0) return { pace: 'none', heardAt, uptime };
+    return { pace: heardAt > uptime - CURRENT_MS ? 'current' : 'lagging', heardAt, uptime };
   }
 }

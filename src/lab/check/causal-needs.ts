@@ -54,5 +54,7 @@ function learntBy(step: Step, removals: Removals): readonly StampedWrite[] {
 function lacks(read: ReadStep, write: StampedWrite, excuses: Excuses): boolean {
   const { seen } = read;
   const stamps = write.operation?.stampedWrites ?? [write];
-  return seen !== null && stamps.every((it) => !covers(seen, it) && excuses.ofUncovered(it, read) === null);
+  // Another session may have read the write, and what it wrote then spreads to every replica.
+  const served = { replica: null, end: read.end };
+  return seen !== null && stamps.every((it) => !covers(seen, it) && excuses.ofUncovered(it, read, served) === null);
 }

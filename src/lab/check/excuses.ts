@@ -1,5 +1,5 @@
 import type { ShownValue } from './inexact-values.js';
-import type { Claims, Operation, ReadStep, StampedWrite } from './operation.js';
+import type { Claims, Operation, ReadStep, Served, StampedWrite } from './operation.js';
 import type { Excuse } from './report.js';
 
 /**
@@ -27,7 +27,7 @@ export interface Excuses {
   /** For a replica that no longer claims the writes after `time` of the origin with this index. */
   ofShrinking(index: number, time: number): Excuse | null;
   /** For a replica that serves a session, but does not cover the write that it depends on. `read` is null for a write. */
-  ofUncovered(needed: StampedWrite, read: ReadStep | null): Excuse | null;
+  ofUncovered(needed: StampedWrite, read: ReadStep | null, served: Served): Excuse | null;
   /** For a read that shows a value which is ordered before the write that its session depends on. */
   ofStale(needed: readonly StampedWrite[], read: ReadStep): Excuse | null;
 }

@@ -1,5 +1,5 @@
 import type { CompactionEvent, GapEvent, LossEvent, MoveEvent } from './history.js';
-import { type Claims, covers, type Position } from './operation.js';
+import { type Claims, covers, type Position, type Served } from './operation.js';
 import type { Origins } from './origins.js';
 
 export interface Compaction extends Pick<CompactionEvent, 'at' | 'base' | 'stable'> {
@@ -26,7 +26,7 @@ export class Incidents {
   readonly losses: Loss[] = [];
   readonly #origins: Origins;
   readonly #gaps: Range[] = [];
-  readonly #unclaimed: Range[] = [];
+  readonly #unclaimed: (Range & { readonly shownAt: string })[] = [];
   readonly #moves: Range[] = [];
 
   constructor(origins: Origins) {
@@ -44,7 +44,8 @@ export class Incidents {
       const { replica, incarnation } = origins.issuerOf(event.upTo);
       const range = { at: event.at, replica, incarnation, after: event.after, upTo: event.upTo[0] };
       if (event.type === 'move') this.#moves.push(range);
-      else (event.unclaimed ? this.#unclaimed : this.#gaps).push(range);
+      else if (event.unclaimed) this.#unclaimed.push({ ...range, shownAt: event.replica });
+      else this.#gaps.push(range);
     }
   }
 
@@ -57,9 +58,11 @@ export class Incidents {
     return this.#gaps.some((gap) => gap.at <= at && includes(gap, position));
   }
 
-  /** True if the write is in the pages of a lost sender, which a replica shows without a claim. */
-  isUnclaimed(position: Position): boolean {
-    return this.#unclaimed.some((range) => includes(range, position));
+  /** True if the write is in the pages of a lost sender, which the replica shows without a claim by then. */
+  isUnclaimed(position: Position, { replica, end }: Served): boolean {
+    return this.#unclaimed.some(
+      (it) => (replica ?? it.shownAt) === it.shownAt && it.at <= (end ?? it.at) && includes(it, position),
+    );
   }
 
   /** True if the write's replica withdrew this stamp. */

@@ -94,6 +94,9 @@ export interface ReadStep {
   readonly together: number | null;
 }
 
+/** Where and by when a session was served; null: at any replica, or at any time. */
+export type Served = Pick<Step, 'replica' | 'end'>;
+
 export type Step = WriteStep | ReadStep;
 
 /** One incarnation of a replica, which assigns stamps. After its disk was reverted, each branch is an origin of its own. */

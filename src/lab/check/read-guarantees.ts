@@ -249,7 +249,7 @@ class SessionCheck {
 
   #checkCovered(check: CheckName, read: ReadStep, stamps: readonly StampedWrite[], message: () => string): void {
     if (stamps.some((stamped) => covers(read.seen ?? [], stamped))) return;
-    const excuse = stamps.map((stamped) => this.#excuses.ofUncovered(stamped, read)).find((it) => it !== null);
+    const excuse = stamps.map((it) => this.#excuses.ofUncovered(it, read, read)).find((it) => it !== null);
     this.#findings.judge(check, excuse ?? null, message, { step: read, needed: stamps[0] });
   }
 

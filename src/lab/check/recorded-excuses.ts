@@ -4,7 +4,15 @@ import { effective, fold, foldOne, readsOf } from './fold.js';
 import type { Compaction } from './incidents.js';
 import { InexactValues, type ShownValue, type Touches } from './inexact-values.js';
 import { carriedByMerge } from './merge.js';
-import { type Claims, covers, type Operation, type Origin, type ReadStep, type StampedWrite } from './operation.js';
+import {
+  type Claims,
+  covers,
+  type Operation,
+  type Origin,
+  type ReadStep,
+  type Served,
+  type StampedWrite,
+} from './operation.js';
 import type { Recording } from './recording.js';
 import type { Excuse } from './report.js';
 
@@ -93,8 +101,8 @@ export class RecordedExcuses implements Excuses {
     return incidents.isMoved({ origin, time: Math.max(time, origin.root?.time ?? 0) + 1 }) ? 'copied-replica' : null;
   }
 
-  ofUncovered(needed: StampedWrite, read: ReadStep | null): Excuse | null {
-    return this.#ofRenamed(needed, read) ?? (this.#recording.incidents.isUnclaimed(needed) ? 'gap' : null);
+  ofUncovered(needed: StampedWrite, read: ReadStep | null, served: Served): Excuse | null {
+    return this.#ofRenamed(needed, read) ?? (this.#recording.incidents.isUnclaimed(needed, served) ? 'gap' : null);
   }
 
   #ofRenamed(needed: StampedWrite, read: ReadStep | null): Excuse | null {

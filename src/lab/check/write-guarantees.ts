@@ -67,7 +67,7 @@ function checkGuarantee(
           const { write, needed } = list[at] as Need;
           findings.looked(check);
           if (covers(state.seen, needed)) break;
-          const excuse = excuses.ofUncovered(needed, null);
+          const excuse = excuses.ofUncovered(needed, null, { replica: null, end: state.at });
           findings.judge(check, excuse, () => {
             const knew = `its session had ${guarantee === 'monotonic-writes' ? 'written' : 'read'} ${describeWrite(needed)}`;
             return `${describeState(state)} claims ${describeWrite(write)}, and not what ${knew}`;
@@ -172,7 +172,7 @@ function checkAcceptance(
     findings.looked(`${guarantee}-set`);
     if (covers(seen, needed)) continue;
     const message = (): string => `${describeWrite(accepted)} was accepted without ${describeWrite(needed)}`;
-    findings.judge(`${guarantee}-set`, excuses.ofUncovered(needed, null), message, { step, needed });
+    findings.judge(`${guarantee}-set`, excuses.ofUncovered(needed, null, step), message, { step, needed });
   }
 }
 

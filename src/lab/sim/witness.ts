@@ -88,6 +88,7 @@ export class Witness {
     };
     replica.integrate = (...step) => {
       const outcome = integrate.apply(replica, step);
+      this.#recordAbandoned(replica);
       bases.record();
       this.#hasChanged = true;
       this.#recordForks(replica);
@@ -148,6 +149,15 @@ export class Witness {
     this.#forks = forks.length;
   }
 
+  #recordAbandoned(replica: Core): void {
+    const { recorder } = this.#parts;
+    for (const { origin, after, upTo } of replica.status.abandoned) {
+      if (!this.#abandoned.raise(origin, upTo)) continue;
+      const last = stampOf({ origin, acceptTime: upTo });
+      recorder.history({ type: 'gap', at: recorder.now, replica: replica.id, after, upTo: last, unclaimed: true });
+    }
+  }
+
   #compacted(replica: Core, before: VersionVector): void {
     const { recorder } = this.#parts;
     const { base, stable } = replica.status;
@@ -157,10 +167,7 @@ export class Witness {
       this.#hasChanged = true;
       recorder.history({ type: 'gap', ...head, after: before.get(origin), upTo: stampOf({ origin, acceptTime }) });
     }
-    for (const { origin, after, upTo } of replica.status.abandoned) {
-      if (!this.#abandoned.raise(origin, upTo)) continue;
-      recorder.history({ type: 'gap', ...head, after, upTo: stampOf({ origin, acceptTime: upTo }), unclaimed: true });
-    }
+    this.#recordAbandoned(replica);
     const summary = `${base} ${Math.min(base, stable)} ${seen}`;
     if (base === 0 || summary === this.#lastCompaction) return;
     this.#lastCompaction = summary;

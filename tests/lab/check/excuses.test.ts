@@ -275,6 +275,15 @@ describe('a covered put that is missing', () => {
   });
 });
 
+test("a session is served with a lost sender's pages only where and when they are shown", () => {
+  const pages = { type: 'gap', replica: 'a', after: 0, upTo: B2, unclaimed: true } as const;
+  const written = (): Story => story('read-your-writes').write('c', 'k', 'x', B2);
+  const read = (history: Story, replica: string): Story => history.read('c', 'k', 'x', B2, [], { replica });
+  expect(read(written().inner(pages), 'a').judged()).toEqual(['excused: gap']);
+  expect(read(written().inner(pages), 'z').judged()).toEqual(['read-your-writes-set']);
+  expect(read(written(), 'a').inner(pages).judged()).toEqual(['read-your-writes-set']);
+});
+
 describe('a replica that has moved writes', () => {
   const APART: Stamp = [3, 'b~0', 77];
   const moved = (): Story => story().write('c', 'j', 'x', B2).write('c', 'k', 'y', B3);

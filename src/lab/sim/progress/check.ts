@@ -292,7 +292,9 @@ export class ProgressCheck {
     const { sender, reference, arrivals } = inbound;
     const where = `${machine.id} from ${sender.machine.id}`;
     const isOnlySource = [...site.from.values()].every((it) => it === inbound || it.arrivals.quietMs > IDLE_LOOK_MS);
-    const shown = arrivals.takeShown((write) => showing.has(write) || hasAppeared(machine, write));
+    const shown = arrivals.takeShown(
+      (write) => showing.has(write) || showing.hasDeleted(write) || hasAppeared(machine, write),
+    );
     if (isOnlySource) arrivals.countEarly(shown.filter(showing.has).length);
     if (inbound.spell === null) arrivals.cut();
     const late = reference.overdue(showing.has, this.#sizesAt(sender), site.isLate);

@@ -55,12 +55,19 @@ export class Showing {
   readonly #shown = new Set<StoryWrite>();
   /** For each origin, the number of its writes that are shown. */
   readonly #counts = new Map<Origin, number>();
+  /** The accept time of the last delete that is shown on each key. */
+  readonly #deletedAt = new Map<string, number>();
 
   constructor(machine: SimMachine) {
     this.#machine = machine;
   }
 
   readonly has = (write: StoryWrite): boolean => this.#shown.has(write);
+
+  /** True if it shows a later delete of the key. Nothing then tells whether the write itself is still hidden. */
+  hasDeleted({ key, stamp }: StoryWrite): boolean {
+    return (this.#deletedAt.get(key) ?? 0) > stamp.acceptTime;
+  }
 
   /** Reads the next writes of each origin. Returns those that are shown for the first time. */
   look(story: Story): readonly StoryWrite[] {
@@ -76,6 +83,7 @@ export class Showing {
       this.#shown.add(write);
       this.writes.push(write);
       this.bytes += write.bytes;
+      if (write.isDelete) this.#deletedAt.set(write.key, write.stamp.acceptTime);
     }
     return fresh;
   }

@@ -41,7 +41,9 @@ export class Backlogs {
       const last = this.#waits.get(link.peer);
       const hidden = core.status.hiddenFrom(senderFor(core, link));
       const isStill = last !== undefined && hidden <= last.hidden && last.claimed.dominates(claimed.meet(last.lacking));
-      const ms = isStill && isConnected(link) ? Math.min(Math.max(now - last.at, 0), SAMPLE_MS_MAX) : 0;
+      // A pull waits only while another delivers. If that has no effect, the other's link is reported.
+      const ms =
+        isStill && isConnected(link) && !link.pulls.isWaiting ? Math.min(Math.max(now - last.at, 0), SAMPLE_MS_MAX) : 0;
       waits.set(
         link.peer,
         isStill ? { ...last, ms: last.ms + ms, at: now } : { lacking, hidden, claimed, ms, at: now },

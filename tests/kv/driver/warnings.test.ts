@@ -144,14 +144,14 @@ describe('a peer that requests writes', () => {
   test('is not reported while a long transfer advances', () => {
     const world = new World(1, [200, 300]);
     const till = world.start('till', SMALL_BATCHES);
-    for (let i = 0; i < 600; i++) world.put(till, `k${i}`);
+    for (let i = 0; i < 1_200; i++) world.put(till, `k${i}`);
     const hub = world.start('hub', SMALL_BATCHES);
     world.link(hub, till);
 
     world.sleep(35_000);
-    expect(world.has(hub, 'k599')).toBe(false);
+    expect(world.has(hub, 'k1199')).toBe(false);
     world.sleep(200_000);
-    expect([world.has(hub, 'k599'), warnings(world)]).toEqual([true, []]);
+    expect([world.has(hub, 'k1199'), warnings(world)]).toEqual([true, []]);
   });
 
   test('is not reported for writes in flight, however often the status or a compaction is requested', () => {

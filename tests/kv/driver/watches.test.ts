@@ -78,7 +78,7 @@ describe('a watch that waits', () => {
     const [a, b] = [world.start('a'), world.start('b', { batchWritesMax: 1 })];
     world.link(a, b);
     world.put(a, 'k');
-    for (let i = 0; i < 20; i++) world.put(a, `x${i}`);
+    for (let i = 0; i < 60; i++) world.put(a, `x${i}`);
     const cursor = begin(b);
     const request = { peers: [a.id], budgetMs: 10_000, compact: false };
     b.line.stabilize(request, 60_000, () => undefined);

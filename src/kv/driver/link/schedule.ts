@@ -1,6 +1,7 @@
 import type { ReplicaId } from '../../../base/ids.js';
 import { LongPoll } from '../../../base/long-poll.js';
 import type { Cancel } from '../../../base/time.js';
+import type { VersionVector } from '../../core/model/version-vector.js';
 import type { PeerConnection } from '../../core/ports/connections.js';
 import { STEP_MS } from '../../core/time/time-of-day.js';
 import type { DriverContext } from '../context.js';
@@ -62,6 +63,8 @@ export class Schedule<Op> {
   #isUnconfirmed = false;
   /** The pause that the last pull has earned by finding nothing. */
   #pauseMs = 0;
+  /** `Pulls.announced` at the last tick. */
+  #announced: VersionVector | null = null;
   #cancelTimer: Cancel | null = null;
   #isStopped = false;
 
@@ -123,12 +126,15 @@ export class Schedule<Op> {
 
   /** Runs once a period. */
   #tick(periodMs: number): void {
-    const { context, contact, pusher, hasAll } = this.#parts;
+    const { context, contact, pulls, pusher, hasAll } = this.#parts;
     if (context.settings.heartbeatMs === null || contact.lastError !== null) this.#idleMs = this.#wokenMs = 0;
     // Pulls follow new writes until they have arrived. A request repeats a lost notice, and a reply confirms the arrival.
     this.#isUnconfirmed &&= !hasAll();
     const intervalMs = this.#isUnconfirmed ? Math.min(this.#idleMs / 2, this.#intervalMs) : this.#intervalMs;
-    if (this.#sinceSyncMs >= Math.max(intervalMs, this.#backoffMs)) {
+    // Announced writes wait for the pull from another peer only from one tick to the next, since that may be slow or silent.
+    const isOverdue = pulls.announced !== null && pulls.announced === this.#announced;
+    this.#announced = pulls.announced;
+    if (this.#sinceSyncMs >= Math.max(isOverdue ? 0 : intervalMs, this.#backoffMs)) {
       return this.#sync(() => this.#awaitTick(periodMs), this.#isUnconfirmed || !this.#wasPushed);
     }
     if (contact.works) pusher.pushIfOwed();

@@ -2,8 +2,10 @@
 const FIRST_BYTES = 8 * 1024;
 /** The target duration of a batch, unless the link's latency needs more. A broken connection loses about this much. */
 const BATCH_MS = 250;
-/** The largest number of batches in flight. The rate is measured over as many. */
-const AHEAD_MAX = 4;
+/** The number of full batches in flight. The rate is measured over as many. */
+const AHEAD = 4;
+/** A batch ends early at a milestone, or before a large value. Up to this many make up for that. */
+const AHEAD_MAX = 8;
 /** The data in flight as a multiple of the bandwidth-delay product: while the rate still grows, and afterwards. */
 const GROWING = 4;
 const STEADY = 1.5;
@@ -39,6 +41,8 @@ export class Pace {
   /** The highest rate of this pull, in bytes per millisecond, and when it was last exceeded. */
   #perMs = 0;
   #grownAt = 0;
+  /** True while the rate of this pull may still grow. */
+  isGrowing = true;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
@@ -55,6 +59,13 @@ export class Pace {
     return this.#ahead;
   }
 
+  /** The rate of the last few batches from their first request on, which no burst inflates, and the wait for the last. */
+  get shown(): { readonly perMs: number; readonly waitMs: number } {
+    const [first, last] = [this.#arrivals[0], this.#arrivals.at(-1)];
+    if (first === undefined || last === undefined) return { perMs: 0, waitMs: 0 };
+    return { perMs: this.#arrivedBytes / waitMs({ ...first, at: last.at }), waitMs: waitMs(last) };
+  }
+
   /** Begins the measurements of a new pull. */
   begin(): void {
     this.#arrivals = [];
@@ -66,29 +77,36 @@ export class Pace {
     const { at, origins, isFollowed } = arrival;
     if (this.#quickest === null || waitMs(arrival) < waitMs(this.#quickest)) this.#quickest = arrival;
     this.#arrivals.push(arrival);
-    if (this.#arrivals.length > AHEAD_MAX + 1) this.#arrivals.shift();
+    if (this.#arrivals.length > AHEAD + 1) this.#arrivals.shift();
     const perMs = this.#rate();
     if (perMs > HIGHER * this.#perMs) {
       this.#perMs = perMs;
       this.#grownAt = at;
     }
     const wayMs = waitMs(this.#quickest);
-    const isGrowing = at - this.#grownAt <= wayMs;
+    this.isGrowing = at - this.#grownAt <= wayMs;
     // Batches without bytes have no rate.
     const delayMs = this.#perMs > 0 ? Math.max(wayMs - this.#quickest.bytes / this.#perMs, 0) : 0;
-    const underWay = isGrowing ? GROWING * perMs * wayMs : STEADY * this.#perMs * delayMs;
+    const underWay = this.isGrowing ? GROWING * perMs * wayMs : STEADY * this.#perMs * delayMs;
     const wanted = isFollowed
-      ? Math.max(perMs * BATCH_MS, underWay / AHEAD_MAX)
+      ? Math.max(perMs * BATCH_MS, underWay / AHEAD)
       : perMs * Math.min(Math.max(ALONE * wayMs, BATCH_MS), ALONE_MS_MAX);
     const least = HEAD_FACTOR * (HEAD_BYTES + ORIGIN_BYTES * origins);
     const fitting = Math.min(Math.max(wanted, least, this.#bytes / 2), 2 * this.#bytes, this.#bytesMax);
     this.#bytes = Math.max(Math.round(fitting), 1);
-    this.#ahead = isFollowed ? Math.min(Math.max(1 + Math.ceil(underWay / this.#bytes), 2), AHEAD_MAX) : 1;
+    const full = Math.min(Math.max(1 + Math.ceil(underWay / this.#bytes), 2), AHEAD);
+    // While the rate grows, the earlier batches are smaller because less was requested.
+    const filled = this.isGrowing ? 1 : Math.min(this.#arrivedBytes / this.#arrivals.length / this.#bytes, 1);
+    this.#ahead = isFollowed ? Math.min(Math.round(full / filled), AHEAD_MAX) : 1;
   }
 
   /** Requests less after a broken connection, so that something arrives before it breaks again. */
   broke(): void {
     this.#bytes = Math.min(this.#bytes, Math.max(FIRST_BYTES / 2, Math.round(this.#bytes / 2)));
+  }
+
+  get #arrivedBytes(): number {
+    return this.#arrivals.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   /** The rate of the last few arrivals, in bytes per millisecond. A single arrival is measured from its request. */

@@ -1,0 +1,48 @@
+import { randomBytes } from 'node:crypto';
+import { openDevice } from '../src/device/node/library.js';
+import { keyOf } from './load.js';
+import { loadPouch, servePouch } from './pouch.js';
+import { serveWorker } from './worker.js';
+
+/** A request to a process of `links.ts`: a device, or a PouchDB at either end. Each answers with a number. */
+export type LinkAsk =
+  /** Answers with the port. */
+  | { readonly kind: 'serve'; readonly path: string; readonly keys: number; readonly valueBytes: number }
+  | { readonly kind: 'device'; readonly path: string; readonly ports: readonly number[] }
+  | { readonly kind: 'pouch'; readonly path: string; readonly ports: readonly number[]; readonly batch: number }
+  /** Answers with 1 if the key is readable, else 0. */
+  | { readonly kind: 'has'; readonly key: string };
+
+const FILL_BATCH = 1_000;
+
+let has: (key: string) => Promise<boolean> = async () => false;
+
+serveWorker<LinkAsk, number>(async (ask) => {
+  if (ask.kind === 'has') return Number(await has(ask.key).catch(() => false));
+  if (ask.kind === 'device') {
+    const servers = ask.ports.map((port) => `http://127.0.0.1:${port}`);
+    const device = await openDevice({ name: 'site', dataDir: ask.path, servers, follow: [''] });
+    has = async (key) => (await device.collection('').get(key)) !== undefined;
+    return 0;
+  }
+
+  const PouchDB = loadPouch('pouchdb-adapter-http');
+  const database = new PouchDB(ask.path, { adapter: 'leveldb' });
+  if (ask.kind === 'pouch') {
+    // By default it waits for up to ten minutes after repeated failures.
+    const options = { batch_size: ask.batch, retry: true, back_off_function: () => 100 };
+    for (const port of ask.ports) {
+      const source = new PouchDB(`http://127.0.0.1:${port}/office`, { adapter: 'http', skip_setup: true });
+      void source.replicate.to(database, options);
+    }
+    has = async (key) => Boolean(await database.get(key));
+    return 0;
+  }
+
+  const value = (): string => randomBytes((ask.valueBytes * 3) / 4).toString('base64');
+  for (let from = 0; from < ask.keys; from += FILL_BATCH) {
+    const length = Math.min(FILL_BATCH, ask.keys - from);
+    await database.bulkDocs(Array.from({ length }, (_, i) => ({ _id: keyOf(from + i), value: value() })));
+  }
+  return servePouch(database);
+});

@@ -74,6 +74,24 @@ groups:
           summary: "Replica {{ $labels.peer }} has been unreachable from {{ $labels.instance }} for 6 hours"
           action: Check the network and the address. If the machine will not return, run `barista retire`.
 
+      # An unrestricted replica reports on every member, also on one that Prometheus cannot scrape. A scrape that meets a
+      # slow flush lacks these series, and the range keeps that from restarting the wait.
+      - alert: BaristaMemberNotice
+        expr: max_over_time(barista_fleet_notices{code!="absent"}[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Replica {{ $labels.member }} has the notice {{ $labels.code }}, according to {{ $labels.instance }}"
+          action: Run `barista fleet`, which prints the notice with its advice.
+
+      - alert: BaristaMemberAbsent
+        expr: max_over_time(barista_fleet_notices{code="absent"}[5m]) > 0
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: "Replica {{ $labels.member }} has not synced for 6 hours, according to {{ $labels.instance }}"
+          action: Start it, or check its network. If the machine will not return, run `barista retire`.
+
       - alert: BaristaSyncStalled
         expr: barista_peer_stalled_seconds > 0
         for: 10m

@@ -2,9 +2,19 @@ import { execa } from 'execa';
 import { once } from 'lodash';
 import { describe, expect, test } from 'vitest';
 import { MISSING } from '../../../group/postgres/installed.js';
+import { pageOf } from '../../../support/as-printed.js';
 import { isLong } from '../../../support/length.js';
 import { releaseWithSkips } from '../../../system/releases/released.js';
-import { ALL, FAULTS, type Fault, memberWith, type Recording, untilLed, untilPostgresServes } from './faults.js';
+import {
+  ALL,
+  FAULTS,
+  type Fault,
+  memberWith,
+  type Recording,
+  untilFleetIsWell,
+  untilLed,
+  untilPostgresServes,
+} from './faults.js';
 import {
   type Check,
   firing,
@@ -32,6 +42,7 @@ const otherCluster = once(() =>
     await (MISSING === null ? untilPostgresServes(cluster) : untilLed(cluster));
     await cluster.run('backup', 'c.backup', ...cluster.at('c'));
     await cluster.until((now) => labelValues(now, 'cluster_id').length === 1);
+    await untilFleetIsWell(cluster, 3);
     return untilLed(cluster);
   }),
 );
@@ -157,6 +168,52 @@ describe.runIf(HAS_PROMTOOL).concurrent('the alerts', () => {
       fires(alertname, ALL, { faulty: down }, layout, 39 * 60),
     ];
     await replayBeside([alertname], phases, checks, 30);
+  });
+
+  test('name a till that is not scraped, for any notice, and although a scrape misses the fleet now and then', async () => {
+    const [ending, off] = await watching(async (cluster) => {
+      await cluster.run('certs', 'init', 'certs', '--replicas', 'depot');
+      await cluster.run('certs', 'add', 'certs', 'replica', 'till', '--days', '5');
+      await cluster.start('depot', ['--tls-cert', 'certs']);
+      await cluster.start('till', ['--tls-cert', 'certs', '--advertise', '127.0.0.1:1', ...cluster.peer('depot')]);
+      const untilNotice = async (code: string): Promise<Scrape> => {
+        const has = (now: Scrape) =>
+          valuesOf(now, 'depot', 'barista_fleet_notices', { member: 'till', code }).length > 0;
+        const scrape = await cluster.until(has);
+        return { ...scrape, replicas: { depot: scrape.replicas['depot'] } };
+      };
+      const ending = await untilNotice('certificate');
+      await cluster.stop('till');
+      return [ending, await untilNotice('absent')];
+    });
+    const withSamples = (depot): Scrape => ({ ...off, replicas: { depot } });
+    const patchy = (scrape: Scrape, hours: number): Phase[] =>
+      Array.from({ length: 6 * hours }, () => [
+        { scrape, minutes: 9 },
+        { scrape: withSamples([]), minutes: 1 },
+      ]).flat();
+    const [, table] = pageOf('operate/monitoring.md').split(/^##+ (?:Notice codes|Status)$/m);
+    const codes = [...table.matchAll(/^\| (`.*?) \|/gm)].flatMap(([, cell]) => cell.match(/[\w-]+/g));
+    expect(codes).toContain('absent');
+    const everyCode = codes.map((code) => ({
+      name: 'barista_fleet_notices',
+      labels: { member: 'till', code },
+      value: 1,
+    }));
+
+    const [[name, layout]] = Object.entries(LAYOUTS);
+    const replayOf = (own: readonly Phase[], minute: number, expected: readonly string[]): Replay => {
+      const checks = expected.map((code) => ({ minute, expr: firing({ member: 'till', code }), holds: true }));
+      return { name, layout, clusters: { own }, checks };
+    };
+    await replay(
+      ['BaristaMemberNotice', 'BaristaMemberAbsent'],
+      [
+        replayOf(patchy(ending, 1), 30, ['certificate']),
+        replayOf(patchy(off, 7), 390, ['certificate', 'absent']),
+        replayOf([{ scrape: withSamples(everyCode), minutes: 391 }], 390, codes),
+      ],
+    );
   });
 
   test('take one backup for a group without links, and a leader for a group with a member that is cut off', async () => {

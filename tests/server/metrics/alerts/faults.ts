@@ -69,6 +69,14 @@ export async function untilPostgresServes(cluster: Watched): Promise<Scrape> {
   return untilLed(cluster);
 }
 
+/** Waits until each replica lists all members as connected, and without a notice. */
+export function untilFleetIsWell(cluster: Watched, count: number): Promise<Scrape> {
+  const isWell = (now: Scrape, id: string): boolean =>
+    valuesOf(now, id, 'barista_fleet_info', { state: 'connected' }).length === count &&
+    !has(id, 'barista_fleet_notices')(now);
+  return cluster.until((now) => MEMBERS.slice(0, count).every((id) => isWell(now, id)));
+}
+
 async function alone(cluster: Watched, words: readonly string[] = []): Promise<Scrape> {
   await cluster.start('a', words);
   await cluster.put('a', 'k');
@@ -162,6 +170,19 @@ export const FAULTS: readonly Fault[] = [
         await client.close();
       }
       return { healthy, ...(await untilLeaderHas(cluster, 'barista_group_member_lag_entries', 10_000)) };
+    },
+  },
+  {
+    name: 'a member of the fleet has a full disk, and is then switched off',
+    alerts: { BaristaMemberNotice: 'a', BaristaMemberAbsent: 'a' },
+    async record(cluster) {
+      await cluster.startPair();
+      const healthy = await untilFleetIsWell(cluster, 2);
+      const hasNotice = (code: string) => has('a', 'barista_fleet_notices', undefined, { member: 'b', code });
+      await cluster.change('b', { freeBytes: MIB });
+      await cluster.until(hasNotice('disk'));
+      await cluster.stop('b');
+      return { healthy, faulty: await cluster.until(hasNotice('absent')) };
     },
   },
   {

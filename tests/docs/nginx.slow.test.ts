@@ -30,7 +30,9 @@ async function behindNginx() {
     .replace(/}\s*$/, 'location / { return 200 "the page"; } }');
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((it) => `${it}_temp_path ${folder}/${it};`);
   const main = `daemon off; master_process off; pid ${folder}/pid; events {}`;
-  writeFileSync(join(folder, 'nginx.conf'), `${main} http { access_log off; ${paths.join(' ')}\n${recipe} }`);
+  // Many sites compress everything.
+  const site = 'access_log off; gzip on; gzip_types *;';
+  writeFileSync(join(folder, 'nginx.conf'), `${main} http { ${site} ${paths.join(' ')}\n${recipe} }`);
   const options = ['-e', join(folder, 'errors'), '-c', join(folder, 'nginx.conf')];
   await execa('nginx', ['-t', ...options], { env });
   const nginx = spawn('nginx', options, { env, stdio: 'ignore' });
@@ -130,6 +132,22 @@ describe.skipIf(!hasNginx)('behind the nginx of the manual', () => {
         expect([reply.status, reply.error?.code], path).toEqual([status, code]);
       }
     }
+  });
+
+  test('a client that accepts gzip gets ETags for conditional writes and ranges', async () => {
+    const { ask } = await behindNginx();
+    const body = 'two espressos, '.repeat(100);
+    const gzip = { 'accept-encoding': 'gzip' };
+    const etagOf = async (path) => {
+      await ask(path, { method: 'PUT', body, headers: { 'content-type': 'text/plain' } });
+      return (await ask(path, { headers: gzip })).headers.etag;
+    };
+
+    const [key, file] = ['/sync/keys/user/ana/order', '/sync/attachments/user/ana/menu'];
+    const put = await ask(key, { method: 'PUT', body: 'tea', headers: { 'if-match': await etagOf(key) } });
+    const part = await ask(file, { headers: { ...gzip, range: 'bytes=0-2', 'if-range': await etagOf(file) } });
+
+    expect([put.status, part.status, part.text]).toEqual([204, 206, 'two']);
   });
 
   test('a device connects by WebSocket, or opens a channel for polling', async () => {

@@ -129,5 +129,9 @@ export async function openLinks(assembly: Assembly, store: Store, listening: Add
   if (options.discover !== true) return;
   const { startDiscovery } = await import('../discovery/start.js');
   const isRevoked = (replica: string): boolean => control?.isRevoked(replica) === true;
-  opened.discovery = assembly.add(startDiscovery(listening, { ...shared, keeper, isRevoked }));
+  const discovery = startDiscovery(listening, { ...shared, keeper, isRevoked });
+  opened.discovery = discovery;
+  let left: Promise<void>;
+  assembly.add({ close: () => (left = discovery.close()) });
+  assembly.addRelease((done) => void left.then(done));
 }

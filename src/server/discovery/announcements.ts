@@ -41,6 +41,11 @@ export function recordsOf({ cluster, id, port }: Announcement, host: string): An
   ];
 }
 
+/** Withdraws the records from all caches (RFC 6762, 10.1). That of the service type is shared with the other replicas. */
+export function goodbyeOf(records: readonly Answer[]): Answer[] {
+  return records.filter(({ name }) => name !== SERVICE_TYPES).map((record) => ({ ...record, ttl: 0 }));
+}
+
 /** The reply to a resolver that does not take part in multicast DNS, and so never learns of a change (RFC 6762, 6.7). */
 export function oneShotReply(
   records: readonly Answer[],

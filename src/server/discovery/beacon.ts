@@ -6,13 +6,15 @@ import { messageOf } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
 import { backoffMs } from '../../base/retry/backoff.js';
 import type { Cancel, Timers } from '../../base/time.js';
-import { type Announcement, announcementsIn, oneShotReply, recordsOf, SERVICE } from './announcements.js';
+import { type Announcement, announcementsIn, goodbyeOf, oneShotReply, recordsOf, SERVICE } from './announcements.js';
 
 /** The delay before the second announcement. It doubles each time, up to the maximum. */
 const ANNOUNCE_MS = 1_000;
 const ANNOUNCE_MS_MAX = 60_000;
 /** RFC 6762 allows one multicast of a record in a second. */
 const ANSWER_MS_MIN = 1_000;
+/** How long a stopping replica waits for its goodbye to be sent. */
+const GOODBYE_MS = 500;
 const MDNS_PORT = 5353;
 /** The most one-shot queries that are answered in a second. Their source address may be forged. */
 const ONE_SHOTS_MAX = 20;
@@ -34,6 +36,8 @@ export class Beacon {
   /** Set for a second after each announcement. */
   #cancelPause: Cancel | null = null;
   #isAsked = false;
+  /** The records of the last announcement; null before the first. */
+  #announced: ReturnType<typeof recordsOf> | null = null;
   #oneShots = 0;
   #cancelCount: Cancel | null = null;
 
@@ -70,10 +74,30 @@ export class Beacon {
   }
 
   close(): void {
+    this.#silence();
+    this.#socket.destroy();
+  }
+
+  /** Says goodbye, and closes. Otherwise browsers would list the replica until its records expire. */
+  async leave(): Promise<void> {
+    this.#silence();
+    const records = this.#announced;
+    if (records !== null)
+      await new Promise<void>((resolve) => {
+        const cancel = this.#parts.timers.after(GOODBYE_MS, resolve);
+        this.#socket.respond(goodbyeOf(records), () => {
+          cancel();
+          resolve();
+        });
+      });
+    this.#socket.destroy();
+  }
+
+  #silence(): void {
     this.#cancelRound?.();
     this.#cancelPause?.();
     this.#cancelCount?.();
-    this.#socket.destroy();
+    for (const event of ['ready', 'query'] as const) this.#socket.removeAllListeners(event);
   }
 
   /** Asks for the others only at first. After that their own periodic announcements suffice. */
@@ -86,7 +110,8 @@ export class Beacon {
   #announce(): void {
     this.#isAsked = this.#cancelPause !== null;
     if (this.#isAsked) return;
-    this.#socket.respond(recordsOf(this.#parts.own(), this.#host), (error) => this.#note(error));
+    this.#announced = recordsOf(this.#parts.own(), this.#host);
+    this.#socket.respond(this.#announced, (error) => this.#note(error));
     this.#cancelPause = this.#parts.timers.after(ANSWER_MS_MIN, () => {
       this.#cancelPause = null;
       if (this.#isAsked) this.#announce();

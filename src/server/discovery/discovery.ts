@@ -35,10 +35,11 @@ export class Discovery {
     return [`discovery does not work, and is retried: ${why}. It needs IPv4 multicast on UDP port 5353`];
   }
 
-  close(): void {
+  /** Stops immediately, and resolves when the goodbyes have been sent. */
+  async close(): Promise<void> {
     this.#cancel?.();
     this.#candidates.close();
-    for (const beacon of this.#beacons.values()) beacon.close();
+    await Promise.all(Array.from(this.#beacons.values(), (beacon) => beacon.leave()));
   }
 
   #check(count: number): void {

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { hasNetworks, Machine } from './network.js';
@@ -6,6 +7,7 @@ import { hasNetworks, Machine } from './network.js';
 
 const PATIENCE = { timeout: 90_000, interval: 300 };
 const ONE_SHOT = fileURLToPath(new URL('one-shot.mjs', import.meta.url));
+const GOODBYE = fileURLToPath(new URL('goodbye.mjs', import.meta.url));
 const STRANGER = fileURLToPath(new URL('stranger.mjs', import.meta.url));
 
 async function network(...ids) {
@@ -155,5 +157,23 @@ test.runIf(hasNetworks)('a one-shot query finds the type of service, and then th
     { data: { port: 7070 }, flush: false },
     { type: 'TXT' },
     { data: '10.2.0.1' },
+  ]);
+});
+
+test.runIf(hasNetworks)('a replica that stops withdraws its own records', async () => {
+  const { hub, add } = await network('a');
+  const browser = hub.spawn(`exec timeout 90 node '${GOODBYE}' 10.2.0.254`);
+  const heard = once(browser.stdout, 'data');
+  const { child } = await (await add('a', '10.2.0.1/24')).start();
+  await heard;
+
+  child.kill('SIGTERM');
+
+  expect((await child).exitCode).toBe(0);
+  expect(JSON.parse((await browser).stdout.split('\n')[1] ?? '[]')).toMatchObject([
+    { type: 'PTR', name: '_barista._tcp.local', ttl: 0 },
+    { type: 'SRV', data: { port: 7070 }, ttl: 0 },
+    { type: 'TXT', ttl: 0 },
+    { type: 'A', data: '10.2.0.1', ttl: 0 },
   ]);
 });

@@ -48,8 +48,8 @@ result.
 A write made by "barista dismiss" names the losing write, and has no fate:
   TIME@ID#INCARNATION CLIENT dismiss KEY:TIME@ID#INCARNATION; STAGE
 A write that the same client overwrote is not retained, unless another write is
-ordered between them. A put of more than 256 bytes loses its value when a client
-that had seen it overwrites it.
+ordered between them. A put of more than 256 bytes loses its value when it is
+overwritten at a replica that has it.
 
 If a wrong clock has moved TIME away from the time of day, the line ends with
 "; written DATE", in UTC, and the JSON has "date".

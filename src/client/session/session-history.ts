@@ -116,7 +116,9 @@ export function restoring(page: Page, key: string, stamp: Stamp): KvOperation {
   const write = onlyWrite(page, key, stamp);
   if ('replaced' in write && write.replaced === true) {
     const what = `the value of ${nameStamp(stamp)} on ${JSON.stringify(key)} is gone`;
-    throw new BaristaError('ERR_GONE', `${what}: a client that had read it overwrote it`);
+    throw new BaristaError('ERR_GONE', `${what}: a value of more than 256 bytes is discarded when it is overwritten`, {
+      advice: 'Read it from a backup: see "Recover an overwritten key" in docs/operate/backup.md.',
+    });
   }
   const { operation, fate } = write;
   if ('late' in write) {

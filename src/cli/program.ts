@@ -125,9 +125,10 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
   addOldOptions(program);
   arrangeHelp(program);
   // `certs init` and `certs add` connect to nothing, and may run before a configuration file exists.
-  const isOffline = words[0] === 'certs' && !words.includes('renew');
+  const isOffline = words[0] === 'certs' && !words.includes('renew') && !words.includes('revoke');
   const [env, readFile] = isOffline ? [{}, () => []] : [process.env, await fileReader(words)];
   addSettings(program, env, readFile, (text) => screen.out(text));
+  addRepetitionRules(program, (text) => screen.error(text));
   if (words[0] === 'help' && Object.hasOwn(HELP_TOPICS, words[1] ?? '')) {
     const { topicHelp } = await import('./lab/script-help.js');
     screen.out(topicHelp(words[1] as HelpTopic, master));

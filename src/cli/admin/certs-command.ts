@@ -16,19 +16,12 @@ export interface CertsRequest {
 }
 
 const DAYS_MAX = 36_500;
-const ACTIONS = ['init', 'add', 'renew'] as const;
+const ACTIONS = ['init', 'add', 'renew', 'revoke'] as const;
+
+type Action = (typeof ACTIONS)[number];
+
 /** The options of a command that connects to a replica. */
-const OF_RENEW = [
-  'at',
-  'timeout',
-  'tlsCert',
-  'tlsKey',
-  'tlsCa',
-  'tokenFile',
-  'authority',
-  'wait',
-  'replicationTimeout',
-];
+const CONNECTING = ['at', 'timeout', 'tlsCert', 'tlsKey', 'tlsCa', 'tokenFile', 'authority'];
 
 const HELP = `
 init creates the certificate authority (CA) of a cluster, and a certificate for
@@ -51,10 +44,17 @@ renew does not cover users. It prints one line per replica:
   renewed ID until TIME
   skipped ID: revoked|retired|not a member
 
+revoke ID revokes the keys of a replica that are older than its newest, or than
+that of --keep. It issues no new key, so the machine that has replaced a stolen
+one stays admitted. Run it after you restore a backup that was taken before
+\`barista invite --replace\`. It prints one line per key:
+  revoked|kept ID key HASH from TIME
+
 Exit status:
   0  success
   1  renew: the replica is unreachable, a member needs a new file or a link,
      or with --wait, a member has not adopted its certificate
+     revoke: the replica is unreachable, or the CA knows of no earlier key
   2  invalid option, or a file already exists
 
 Examples:
@@ -63,6 +63,7 @@ Examples:
   barista certs add certs replica till-3
   barista certs add certs user ben --days 30
   barista certs renew --authority certs --at 127.0.0.1:7070
+  barista certs revoke till-3 --authority certs --at 127.0.0.1:7070
 `;
 
 interface Options {
@@ -70,6 +71,7 @@ interface Options {
   readonly replicas?: readonly string[];
   readonly users?: readonly string[];
   readonly days: number;
+  readonly keep?: string;
 }
 
 export function addCertsCommand(program: Command, run: (request: CertsRequest) => Promise<void>, runClient: Run): void {
@@ -77,11 +79,11 @@ export function addCertsCommand(program: Command, run: (request: CertsRequest) =
     .summary('create and renew TLS certificates')
     .description('Creates and renews the certificates that authenticate the replicas and users of a cluster.')
     .argument(
-      '<init|add|renew>',
-      "init creates a certificate directory; add issues one more certificate; renew extends the members' certificates",
+      '<init|add|renew|revoke>',
+      "init creates a certificate directory; add issues one more certificate; renew extends the members' certificates; revoke locks out a replica's earlier keys",
       oneOf(ACTIONS),
     )
-    .argument('[DIR]', 'for init and add: the certificate directory')
+    .argument('[DIR]', 'for init and add: the certificate directory; for revoke: the replica ID')
     .argument('[KIND]', 'for add: replica or user', oneOf(['replica', 'user']))
     .argument('[NAME]', 'for add: the replica ID or user name', id)
     .addOption(new Option('--cluster <name>', 'for init: the cluster (default: "default")').argParser(id))
@@ -89,14 +91,32 @@ export function addCertsCommand(program: Command, run: (request: CertsRequest) =
     .addOption(new Option('--users <names>', 'for init: the users (default: none)').argParser(names))
     .addOption(daysOption())
     .addOption(authorityOption())
+    .option('--keep <file>', 'for revoke: the invitation or certificate to keep (default: the newest)')
     .addOption(waitOption())
     .addOption(waitTimeoutOption())
     .addHelpText('after', HELP);
-  certs.action(async (action: (typeof ACTIONS)[number], folder?: string, kind?: Member['kind'], name?: string) => {
-    const { cluster, replicas, users, days } = certs.opts<Options>();
-    rejectInapplicableOptions(certs, action, Object.fromEntries(OF_RENEW.map((option) => [option, ['renew']])));
+  certs.action(async (action: Action, folder?: string, kind?: Member['kind'], name?: string) => {
+    const { cluster, replicas, users, days, keep } = certs.opts<Options>();
+    rejectInapplicableOptions<Action>(certs, action, {
+      ...Object.fromEntries(CONNECTING.map((option) => [option, ['renew', 'revoke']])),
+      ...(action !== 'add' && { cluster: ['init'], replicas: ['init'], users: ['init'] }),
+      days: ['init', 'add', 'renew'],
+      wait: ['renew'],
+      replicationTimeout: ['renew'],
+      keep: ['revoke'],
+    });
+    if (action === 'revoke') {
+      if (folder === undefined || kind !== undefined) throw misplaced('certs revoke takes one replica ID: revoke ID');
+      return runAt(certs, 'first', runClient, (_words, options) =>
+        handledBy(async () => (await import('./revoke-run.js')).handleRevoke, {
+          kind: 'certs',
+          replica: folder,
+          authority: requiredAuthority(options, 'certificates'),
+          keep: keep ?? null,
+        }),
+      );
+    }
     if (action === 'renew') {
-      rejectInapplicableOptions(certs, action, { cluster: ['init'], replicas: ['init'], users: ['init'] });
       if (folder !== undefined) throw misplaced(`certs renew takes its directory as an option: --authority ${folder}`);
       return runAt(certs, 'first', runClient, (_words, options) =>
         handledBy(async () => (await import('./renew-run.js')).handleRenew, {

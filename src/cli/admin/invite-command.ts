@@ -18,7 +18,8 @@ On the new machine, run:
 If a file or a machine is lost or stolen, invite its ID again with --replace.
 Each replica that learns of it then refuses the earlier keys of that ID, and
 closes their connections. Without --replace they are admitted until their
-certificates expire, but only the new file is renewed.
+certificates expire, but only the new file is renewed. After you restore an
+earlier backup, revoke them again with \`barista certs revoke\`.
 ${SILENT_HELP}
 Examples:
   barista invite till-7 --authority certs --at depot.example.com:7070 \\

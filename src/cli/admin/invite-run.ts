@@ -117,6 +117,8 @@ async function invite(
   if (task.replaces) {
     const doubt = earlier.length > 0 ? '' : '. This CA has no record of any, so check the ID';
     printMessage(`revoked the earlier keys of replica ${id}, at each replica as soon as it syncs${doubt}`);
+    if ((replaced?.length ?? 0) > 1)
+      printMessage(`a machine that has replaced ${id} before is locked out too, until it runs with the new file`);
   } else if (earlier.length > 0) {
     printMessage(
       `replica ${id} already had a certificate. That stays valid until it expires, but is no longer renewed. --replace revokes it`,
@@ -173,9 +175,9 @@ function peersOf({ at }: ClientRequest, statuses: readonly Status[], task: Invit
 }
 
 /** Names the members at which a revocation will have no effect. Throws if the asked replica is one of them. */
-async function warnOfUnenforced(
+export async function warnOfUnenforced(
   request: ClientRequest,
-  task: InviteTask,
+  task: Pick<InviteTask, 'replica' | 'authority'>,
   status: Status & { readonly at: Address },
 ): Promise<void> {
   await withAny({ ...request, at: [status.at], tls: credentialsOf(task, request.tls, 'replica') }, async (replica) => {

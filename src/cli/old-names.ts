@@ -1,5 +1,6 @@
 import type { EventEmitter } from 'node:events';
-import { type Command, Option } from 'commander';
+import type { Command } from 'commander';
+import { RenamedOption } from './option-values.js';
 
 /**
  * Other names of commands, which help does not list: earlier names, and the library's name for a command with an
@@ -36,7 +37,7 @@ export function addOldOptions(program: Command): void {
     for (const option of [...command.options]) {
       const old = OLD_OPTION_NAMES.get(option.name());
       if (old === undefined) continue;
-      command.addOption(new Option(option.flags.replace(option.name(), old)).hideHelp());
+      command.addOption(new RenamedOption(option.flags.replace(option.name(), old)).hideHelp());
       command.on(`option:${old}`, (...values) =>
         (command as Command & EventEmitter).emit(`option:${option.name()}`, ...values),
       );

@@ -26,9 +26,12 @@ const HORIZON_MS_MAX = 3650 * 86_400_000;
 /** The highest seed that the random number generator distinguishes. */
 const SEED_MAX = 2 ** 32 - 1;
 
+/** An earlier name of an option, which passes its value on to the current one. */
+export class RenamedOption extends Option {}
+
 /** Keeps an earlier name of an option working. Help does not show it, and its use prints a hint. */
 export function addRenamedOption(command: Command, before: string, name: string): void {
-  command.addOption(new Option(`${before} <value>`).hideHelp());
+  command.addOption(new RenamedOption(`${before} <value>`).hideHelp());
   command.on(`option:${before.slice(2)}`, (value: string) => {
     // Commander emits option values as events, which its types omit.
     (command as unknown as EventEmitter).emit(`option:${name.slice(2)}`, value);

@@ -20,6 +20,7 @@ import type { SimRequest } from './lab/sim-request.js';
 import { withNearestFile } from './nearest-file.js';
 import { addOldOptions, withCurrentName } from './old-names.js';
 import { addPlaygroundCommand, type PlaygroundRequest } from './playground/playground-command.js';
+import { addRepetitionRules } from './repeated-options.js';
 import { addClusterCommand, type ClusterRequest } from './server/cluster-command.js';
 import type { FileSetting } from './server/config-file.js';
 import { addRepairCommand, type RepairRequest } from './server/repair-command.js';

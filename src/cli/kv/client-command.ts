@@ -3,7 +3,7 @@ import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import type { RetryAt } from '../../client/session/calls.js';
 import type { ClientTlsOptions, TlsOptions } from '../../net/tls/options.js';
-import { addresses, count, duration } from '../option-values.js';
+import { addresses, count, duration, RepeatedOption } from '../option-values.js';
 import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 
@@ -59,7 +59,7 @@ export function addCommand(
   return program
     .command(name)
     .addOption(
-      new Option('--at <HOST:PORT>', AT_HELP[choice]).argParser<readonly Address[]>((text, before) =>
+      new RepeatedOption('--at <HOST:PORT>', AT_HELP[choice]).argParser<readonly Address[]>((text, before) =>
         addresses(text, before),
       ),
     )

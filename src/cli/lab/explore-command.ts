@@ -4,7 +4,7 @@ import { FAULT_KINDS, type FaultKind, REPLICAS_MAX } from '../../lab/explore/bou
 import type { Line } from '../../lab/explore/client-states.js';
 import type { SearchLimits } from '../../lab/explore/search.js';
 import type { WorldOptions } from '../../lab/explore/world.js';
-import { addRenamedOption, count, listOf, span } from '../option-values.js';
+import { addRenamedOption, count, listOf, RepeatedOption, span } from '../option-values.js';
 
 /** The request of `barista sim --exhaustive`. */
 export interface ExploreRequest {
@@ -41,7 +41,7 @@ export function addExploreOptions(command: Command): Command {
   command
     .addOption(new Option('--exhaustive', 'explore every execution of a small model instead, with the options below'))
     .addOption(
-      new Option(
+      new RepeatedOption(
         '--program <lines>',
         'the operations of one client, such as "put k, get k, delete k"; repeat for each client',
       )

@@ -9,6 +9,8 @@ export interface Flags {
   readonly isHelp: boolean;
   /** The first non-flag argument and all that follow. Go programs ignore them. */
   readonly ignored: readonly string[];
+  /** The flags that were given more than once. The last value applies. */
+  readonly repeated: readonly string[];
 }
 
 /** Thrown for an unknown or invalid flag. */
@@ -24,9 +26,11 @@ const NO = ['0', 'f', 'F', 'false', 'FALSE', 'False'];
 export function readFlags(words: readonly string[]): Flags {
   const flags = { server: 'localhost:50051', batch: '', interactive: false, isHelp: false };
   const rest = [...words];
+  const [given, repeated] = [new Set<string>(), new Set<string>()];
   while (/^--?[^-]/.test(rest[0] ?? '')) {
     const word = rest.shift() ?? '';
     const [, name = '', value = null] = /^--?([^=]*)(?:=(.*))?$/s.exec(word) ?? [];
+    (given.has(name) ? repeated : given).add(name);
     if (name === 'interactive') {
       if (![...YES, ...NO, null].includes(value)) {
         throw new FlagError(`invalid boolean value ${JSON.stringify(value)} for -interactive: parse error`);
@@ -43,5 +47,5 @@ export function readFlags(words: readonly string[]): Flags {
     if (text === undefined) throw new FlagError(`flag needs an argument: -${name}`);
     flags[name] = text;
   }
-  return { ...flags, ignored: rest };
+  return { ...flags, ignored: rest, repeated: [...repeated] };
 }

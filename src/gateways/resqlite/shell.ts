@@ -43,6 +43,7 @@ export async function runShell(words: readonly string[], streams: ShellStreams):
     error(`${thrown.message}\n${USAGE}`);
     return 2;
   }
+  for (const name of flags.repeated) error(`-${name} was given more than once; only the last value applies.\n`);
   if (flags.ignored.length > 0) {
     error(`ignored, since flags end at the first word that is none: ${flags.ignored.join(' ')}\n${USAGE}`);
   }

@@ -6,10 +6,12 @@ import { printable } from '../base/printable.js';
 import { retiredPeers } from '../kv/core/membership/retired-peers.js';
 import type { LinkStatus, Status } from '../kv/core/messages/admin.js';
 import type { ReplicaConnection } from '../rpc/client.js';
-import { type InspectedReplica, inspectedVia } from './inspected-replica.js';
+import { type ErasableReplica, inspectedVia } from './inspected-replica.js';
 
 export interface Connected {
-  readonly connection: InspectedReplica;
+  readonly connection: ErasableReplica;
+  /** The connection that carries its calls: its own, or that of the replica over whose link it is reached. */
+  readonly carrier: ReplicaConnection;
   /** The same connection, unless the replica is reached over the link of another. */
   readonly direct: ReplicaConnection | null;
   /** Its name in messages. */
@@ -35,9 +37,9 @@ export async function connectAll(
   let retired: ReadonlySet<ReplicaId> = new Set();
   const left: { readonly link: LinkStatus; readonly via: ReplicaConnection | null }[] = [];
 
-  const ask = async (connection: InspectedReplica, direct: Connected['direct'], where: string): Promise<Connected> => {
+  const ask = async (connection: ErasableReplica, carrier: ReplicaConnection, where: string): Promise<Connected> => {
     const status = await promised<Status>((done) => connection.status(timeoutMs, done));
-    return { connection, direct, where, status };
+    return { connection, carrier, direct: connection === carrier ? carrier : null, where, status };
   };
   const dial = (address: Address): Promise<Connected> => {
     const where = printable(formatAddress(address));
@@ -64,7 +66,7 @@ export async function connectAll(
     const { peer, address, lastError, oneWay } = link;
     const ways = [() => dial(address)];
     if (via !== null && lastError === null) {
-      const relay = (): Promise<Connected> => ask(inspectedVia(via, peer), null, `replica ${printable(peer)}`);
+      const relay = (): Promise<Connected> => ask(inspectedVia(via, peer), via, `replica ${printable(peer)}`);
       // The private address of a peer behind NAT may not even refuse a connection.
       if (oneWay === 'in') ways.unshift(relay);
       else ways.push(relay);

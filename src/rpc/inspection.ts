@@ -2,16 +2,25 @@ import { BaristaError } from '../base/errors.js';
 import type { ReplicaId } from '../base/ids.js';
 import { type Done, fail } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
-import { type Codec, enumeration, optional, recordOf, required } from './codec.js';
+import { bool, type Codec, enumeration, optional, recordOf, required } from './codec.js';
 import { bytes, milliseconds, replicaId, time } from './schema.js';
 
 /*
- * An inspection is a read-only call to a replica that the caller cannot reach, by way of a linked replica. That replica
+ * An inspection is a call to a replica that the caller cannot reach, by way of a linked replica. That replica
  * cannot reach it either, so the inspected one fetches the call and returns its result.
  */
 
-/** The calls that `barista verify` makes. No other can be an inspection. */
-export type InspectionCall = 'status' | 'holds' | 'digest' | 'checkAttachments' | 'readAttachment';
+/** The calls that `barista verify` makes. They change nothing. */
+export type ComparisonCall = 'status' | 'holds' | 'digest' | 'checkAttachments' | 'readAttachment';
+
+/** The further calls that `barista erase` makes. They remove only what was deleted, and write no key. */
+const ERASURE_CALLS = ['remains', 'conflicts', 'stabilize'] as const;
+
+export type InspectionCall = ComparisonCall | (typeof ERASURE_CALLS)[number];
+
+export function isErasureCall(call: InspectionCall): boolean {
+  return (ERASURE_CALLS as readonly string[]).includes(call);
+}
 
 export interface Question {
   readonly call: InspectionCall;
@@ -38,6 +47,8 @@ export interface NextInspectionRequest {
   /** The number and the result of the last inspection; absent in the first call. */
   readonly number?: number | undefined;
   readonly result?: Uint8Array | undefined;
+  /** True if the sender has the calls of an erasure. Replicas up to 0.6.0 could not decode them. */
+  readonly erases?: boolean | undefined;
 }
 
 /** Both fields are absent if no inspection waits. */
@@ -57,6 +68,9 @@ const inspectionCall = enumeration<InspectionCall>('InspectionCall', {
   digest: ['DIGEST', 3],
   checkAttachments: ['CHECK_ATTACHMENTS', 4],
   readAttachment: ['READ_ATTACHMENT', 5],
+  remains: ['REMAINS', 6],
+  conflicts: ['CONFLICTS', 7],
+  stabilize: ['STABILIZE', 8],
 });
 
 const question: Codec<Question> = recordOf<Question>('InspectionQuestion', {
@@ -79,6 +93,7 @@ export const nextInspectionRequest: Codec<NextInspectionRequest> = recordOf<Next
     budgetMs: required(2, milliseconds),
     number: optional(3, time),
     result: optional(4, bytes),
+    erases: optional(5, bool),
   },
 );
 

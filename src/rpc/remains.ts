@@ -1,8 +1,8 @@
 import { BaristaError } from '../base/errors.js';
 import { type Done, fail } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
-import { bool, type Codec, list, nullable, recordOf, required } from './codec.js';
-import { key } from './schema.js';
+import { bool, type Codec, list, nullable, optional, recordOf, required } from './codec.js';
+import { key, time } from './schema.js';
 
 /* An erasure spans the store and the content of attachments, so the server answers this call itself. */
 
@@ -14,6 +14,10 @@ export interface RemainsRequest {
   readonly after: string | null;
   /** True to remove the attachment content of the examined keys of which nothing else remains. */
   readonly removesContent: boolean;
+  /** Examines a page of the devices' marks after `after` instead, for reasons of refusals up to this accept time. */
+  readonly reasonsUpTo?: number | undefined;
+  /** True to write those marks again without their reasons. */
+  readonly removesReasons?: boolean | undefined;
 }
 
 export interface RemainsReply {
@@ -23,6 +27,11 @@ export interface RemainsReply {
   readonly deleted: readonly string[];
   /** The last examined key of the prefix; null if none is left. */
   readonly upTo: string | null;
+  /** The keys of which only a tombstone remains. Replicas up to 0.6.0 omit this field and the next. */
+  readonly tombstones?: readonly string[] | undefined;
+  /** For `reasonsUpTo`: the number of marks with such a reason in the storage, and of those that were written again. */
+  readonly reasons?: number | undefined;
+  readonly reasonsRemoved?: number | undefined;
 }
 
 /** The most `keys` in a request, and the most keys of the prefix that it examines. */
@@ -35,12 +44,17 @@ export const remainsRequest: Codec<RemainsRequest> = recordOf<RemainsRequest>('R
   prefix: nullable(2, key),
   after: nullable(3, key),
   removesContent: required(4, bool),
+  reasonsUpTo: optional(5, time),
+  removesReasons: optional(6, bool),
 });
 
 export const remainsReply: Codec<RemainsReply> = recordOf<RemainsReply>('RemainsReply', {
   present: required(1, list(key)),
   deleted: required(2, list(key)),
   upTo: nullable(3, key),
+  tombstones: optional(4, list(key)),
+  reasons: optional(5, time),
+  reasonsRemoved: optional(6, time),
 });
 
 /** The handler of a server without a storage to search. */

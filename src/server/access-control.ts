@@ -222,7 +222,15 @@ export class AccessControl {
     return this.#logged(principal, 'remains', this.#refusalOf(principal, 'log', 'erase keys'));
   }
 
-  /** Returns why a caller may not inspect a peer, or null. It takes the same permission as comparing this replica. */
+  /** Returns why a peer may not pass on an erasure, or null. That removes content under any key, so a restricted one may not. */
+  refusalToEraseFor(peer: ReplicaId): BaristaError | null {
+    if (this.speaksFor(peer, null)) return null;
+    const message = `replica ${printable(peer)} is restricted, and may not pass on an erasure`;
+    const advice = 'Use --at to specify an unrestricted replica that it is connected to.';
+    return this.#logged({ kind: 'replica', id: peer }, 'remains', new BaristaError('ERR_DENIED', message, { advice }));
+  }
+
+  /** Returns why a caller may not inspect a peer, or null. It takes the same permissions as comparing or purging this replica. */
   refusalToInspect(principal: Principal): BaristaError | null {
     return this.#logged(principal, 'inspect', this.#refusalOf(principal, 'digest', 'inspect the peers of'));
   }

@@ -737,7 +737,11 @@ describe('compact and retire', () => {
     expect(waiting).toMatchObject({ status: 1, out: expect.stringMatching(/^base (\d+) \1\nwrites 1 1\n$/) });
     expect(waiting.error).toMatch(/^barista: ERR_\w+: the pull from replica b: /);
 
-    expect(await barista(['retire', 'b', '--at', a.at])).toMatchObject(done());
+    expect(await barista(['retire', 'b', '--at', a.at])).toMatchObject({
+      status: 0,
+      out: '',
+      error: expect.stringMatching(/^barista: b matches the member b#1 of cluster .*\nbarista: retired b#1\n$/s),
+    });
     await barista(['unlink', 'b', '--at', a.at]);
     const { out } = await barista(['compact', '--at', a.at]);
     expect(out).toMatch(/^base \d+ \d+\nwrites \d 0\n$/);

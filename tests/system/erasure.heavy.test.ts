@@ -1,12 +1,14 @@
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { openDevice, withAttachments } from '../../src/device/node/library.js';
 import { json, openReplica } from '../../src/server/library.js';
+import { Shop } from '../server/access/shop.js';
 import { CLI } from '../support/barista.js';
+import { releaseWithFormat6 } from './releases/released.js';
 
 /* The procedure of docs/operate/erasure.md. */
 
@@ -175,7 +177,10 @@ test('a prefix is erased with its photos, indexes and hidden values, despite an 
   await expect.poll(() => holdersOf(folder, SECRET.toUpperCase()), PATIENT).toEqual(['reader']);
 
   const words = ['--prefix', 'c/17/'];
-  expect(await erase(replica, words, '')).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('c/17/0-0') });
+  expect(await erase(replica, words, '')).toMatchObject({
+    exitCode: 1,
+    stderr: expect.stringContaining('"c/17/0-"...: 50 keys'),
+  });
   expect(await session.collection('').get('c/17/0-0')).toBe(SECRET);
   const interrupted = erase(replica, [...words, '--yes']);
   await expect.poll(() => session.collection('').get('c/17/0-0'), PATIENT).toBeUndefined();
@@ -236,4 +241,157 @@ test('erase names a member that has only read, and is no longer linked', async (
   const { exitCode, stdout, stderr } = await erase(a, [KEY, '--yes', '--replication-timeout', '1s']);
   expect([exitCode, stdout], stderr).toEqual([1, expect.stringContaining('remains b')]);
   expect(holdersOf(folder, SECRET)).toContain('b');
+}, 240_000);
+
+test('erase says what each argument matches, and reports no mistyped key as erased', async () => {
+  const replica = await newShop().start('a', { retryWindowMs: 500 });
+  const values = replica.session().collection('');
+  for (let i = 0; i < 25; i++) await values.put(`customer/1/order/${i}`, SECRET);
+  for (const key of ['customer/10/name', KEY]) await values.put(key, SECRET);
+
+  const asked = await erase(replica, ['--prefix', 'customer/1'], 'n\n');
+  expect(asked.stderr).toMatch(/matches 27 keys.*"customer\/1\/"...: 25 keys.*"customer\/10\/name".*Warning.*y\/N/s);
+
+  for (const words of [['customer/1/'], ['--prefix', 'costumer/']]) {
+    const { exitCode, stdout, stderr } = await erase(replica, [...words, '--yes']);
+    expect([exitCode, stdout], stderr).toEqual([1, 'purged a']);
+    expect(stderr).toContain(`"${words.at(-1)}": not found`);
+    expect(stderr.includes('Only --prefix')).toBe(words.length === 1);
+  }
+  expect(await values.scan().toArray()).toHaveLength(27);
+
+  // A script may repeat the command, and may name a key that this customer never had.
+  for (const state of ['has a value', 'deleted earlier']) {
+    const { exitCode, stdout, stderr } = await erase(replica, [KEY, 'scan/17', '--yes']);
+    expect([exitCode, stdout], stderr).toEqual([0, 'erased a']);
+    expect(stderr).toContain(`  "${KEY}": ${state}`);
+    expect(stderr).toContain('  "scan/17": not found\n');
+    expect(stderr).toContain(`key "${KEY}": erased\nkey "scan/17": not found\n`);
+  }
+}, 240_000);
+
+const BEHIND_NAT = { advertise: '127.0.0.1:1' };
+
+test('a till behind NAT is erased over its link, with its photo, its conflict and the reason of its refusal', async () => {
+  const { folder, start, open } = newShop();
+  const validate = ({ changes: [{ key }] }) => key !== 'customer/18' || `${SECRET} is already registered`;
+  for (const id of ['depot', 'till']) {
+    const alone = await start(id);
+    await alone.session().put(KEY, `${SECRET} at ${id}`);
+    await alone.close();
+  }
+  const depot = await start('depot');
+  const tillOptions = { peers: [addressOf(depot)], ...BEHIND_NAT, web: { listen: 0, validate } };
+  const till = await start('till', tillOptions);
+  await till.session().attachments('').put('scan/17', Buffer.from(SECRET));
+  await (await till.session().put('linked', 'yes')).stable();
+  expect(await till.session().conflicts().toArray()).toHaveLength(1);
+  const desk = await open('desk', till.web);
+  await desk.counters('').increment('visits');
+  await desk.collection('').put('customer/18', 'a name');
+  await desk.synced();
+  expect(desk.problems).toMatchObject([{ error: { message: expect.stringContaining(SECRET) } }]);
+  await (await till.session().put('linked', 'still')).stable();
+
+  const { exitCode, stdout, stderr } = await erase(depot, [KEY, 'scan/17', '--yes']);
+
+  expect([exitCode, stdout], stderr).toEqual([0, 'erased depot\nerased till']);
+  expect(holdersOf(folder, SECRET)).toEqual(['desk']);
+  await desk.dismiss(desk.problems);
+  await desk.purge();
+  expect(holdersOf(folder, SECRET)).toEqual([]);
+  await (await desk.counters('').increment('visits')).stable();
+  expect([await depot.session().collection('').get('visits'), desk.problems]).toEqual(['2', []]);
+  expect(await execa('node', [CLI, 'verify', '--at', addressOf(depot)])).toMatchObject({ exitCode: 0 });
+}, 240_000);
+
+test('the reason of a refusal is erased, although its record was deleted long before', async () => {
+  const { folder, start, open } = newShop();
+  const validate = ({ changes: [{ current, value }] }) => !(current && value) || `${value.text} is already registered`;
+  const replica = await start('a', { retryWindowMs: 500, web: { listen: 0, validate } });
+  const desk = await open('desk', replica.web);
+  for (let i = 0; i < 2; i++) await desk.collection('').put(KEY, SECRET);
+  await desk.synced();
+  expect(desk.problems).toHaveLength(1);
+  await desk.close();
+  await replica.session().delete(KEY);
+  const barista = async (...words) => (await execa('node', [CLI, ...words, '--at', addressOf(replica)])).stdout;
+  await expect.poll(() => barista('compact').then(() => barista('history', KEY)), PATIENT).toBe('');
+  await barista('compact', '--purge', '--timeout', '1m');
+  expect(holdersOf(folder, SECRET)).toEqual(['a', 'desk']);
+
+  const { exitCode, stderr } = await erase(replica, [KEY, '--yes']);
+
+  expect([exitCode, holdersOf(folder, SECRET)], stderr).toEqual([0, ['desk']]);
+}, 240_000);
+
+test('erasure over a link takes the permissions of an erasure, and an unrestricted replica', async () => {
+  const { folder } = newShop();
+  const shop = new Shop();
+  const start = (id, peers, more) => shop.open(id, peers, { dataDir: join(folder, id), retryWindowMs: 1_000, ...more });
+  const depot = await start('depot', []);
+  const till = await start('till', [depot], BEHIND_NAT);
+  await shop.grant(depot, 'replica', 'till', { grants: { replicate: ['till/'] } });
+  const as = async (name, grants) => {
+    await shop.grant(depot, 'user', name, { grants });
+    writeFileSync(join(folder, `${name}.pem`), Object.values(shop.tls('user', name)).slice(0, 2).join(''));
+    writeFileSync(join(folder, 'ca.crt'), shop.ca);
+    return [KEY, '--yes', '--tls-cert', join(folder, `${name}.pem`)];
+  };
+  const officer = await as('officer', { read: [''], write: ['customer/'], admin: [''] });
+  await depot.session().put(KEY, SECRET);
+  await expect.poll(() => till.session().collection('').get(KEY), PATIENT).toBe(SECRET);
+
+  for (const grants of [
+    { read: [''], write: [''] },
+    { read: [''], admin: [''] },
+  ]) {
+    const denied = await erase(depot, await as('clerk', grants));
+    expect([denied.exitCode, denied.stdout], denied.stderr).toEqual([1, 'remains depot\nremains till']);
+    expect(denied.stderr).toContain('ERR_DENIED');
+    expect(await till.session().collection('').get(KEY)).toBe(SECRET);
+  }
+
+  const { exitCode, stdout, stderr } = await erase(depot, officer);
+  expect([exitCode, stdout], stderr).toEqual([0, 'erased depot\nerased till']);
+  expect(holdersOf(folder, SECRET)).toEqual([]);
+
+  const van = await start('van', [depot], BEHIND_NAT);
+  await shop.grant(depot, 'replica', 'kiosk', { grants: { replicate: ['kiosk/'] } });
+  const kiosk = await start('kiosk', [depot]);
+  await expect
+    .poll(
+      async () =>
+        (await execa('node', [CLI, 'user', 'list', '--at', addressOf(van), ...officer.slice(2)], { reject: false }))
+          .stdout,
+      PATIENT,
+    )
+    .toContain('kiosk');
+  await van.close();
+  await start('van', [kiosk], BEHIND_NAT);
+  await expect
+    .poll(async () => (await erase(kiosk, officer)).stderr, PATIENT)
+    .toMatch(/ERR_DENIED: replica kiosk is restricted/);
+}, 240_000);
+
+test('a till of an earlier release behind NAT remains, and still answers a comparison', async () => {
+  const { folder, start } = newShop();
+  const depot = await start('depot', { retryWindowMs: 1_000 });
+  const words = `server --id till --data-dir till --retry-window 1s --advertise ${BEHIND_NAT.advertise}`.split(' ');
+  const peer = `depot=${addressOf(depot)}`;
+  const till = execa('node', [releaseWithFormat6(), ...words, '--peer', peer], { cwd: folder, reject: false });
+  onTestFinished(async () => {
+    till.kill('SIGKILL');
+    await till;
+  });
+  await (await depot.session().put(KEY, SECRET)).replicated(2, { timeoutMs: PATIENT.timeout });
+  const compared = async () =>
+    (await execa('node', [CLI, 'verify', '--at', addressOf(depot)], { reject: false })).stdout;
+  await expect.poll(compared, PATIENT).toMatch(/replica till.*equal/s);
+
+  const { exitCode, stdout, stderr } = await erase(depot, [KEY, '--yes']);
+
+  expect([exitCode, stdout], stderr).toEqual([1, 'erased depot\nremains till']);
+  expect(stderr).toMatch(/may remain at till.*ERR_UNKNOWN_METHOD.*Upgrade/s);
+  await expect.poll(compared, PATIENT).toMatch(/replica till.*equal/s);
 }, 240_000);

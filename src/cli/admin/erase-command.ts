@@ -5,18 +5,21 @@ import { handledBy } from '../kv/client-request.js';
 import { duration } from '../option-values.js';
 
 const HELP = `
-Lists the keys, and asks. Then it deletes them, dismisses their conflicts, waits
-for compaction, removes their attachments, and rewrites the files of each
-replica that it can reach. That takes two retry windows: 20 minutes by default.
-After an interruption, run it again. Progress goes to standard error. Prints:
+Says what each argument matches, and asks. Then it deletes the keys, dismisses
+their conflicts, removes the reasons of all refused writes of devices, waits for
+compaction, removes the keys' attachments, and rewrites the files of each
+replica that it can reach, also over a link. That takes two retry windows: 20
+minutes by default. After an interruption, run it again. Progress, and the
+outcome for each argument, go to standard error. Prints:
   erased ID    a replica whose files have no value of the keys
+  purged ID    a replica whose files were rewritten, although no key matched
   remains ID   a member that was not verified; standard error says what to do
 
 Devices, backups and a hub need further steps: see docs/operate/erasure.md.
 
 Exit status:
   0  every member was verified
-  1  a member remains, or the answer was no
+  1  a member remains, no argument matched, or the answer was no
   2  invalid option
 
 Examples:

@@ -2,20 +2,23 @@ import { createInterface } from 'node:readline';
 import { type Address, formatAddress } from '../../base/address.js';
 import { checkKey } from '../../base/checks.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
-import { compareKeys, replicaIdOf } from '../../base/ids.js';
-import { printable, quoted } from '../../base/printable.js';
+import { replicaIdOf } from '../../base/ids.js';
+import { printable } from '../../base/printable.js';
 import { type Connected, connectAll } from '../../client/connect-all.js';
 import { retiredPeers } from '../../kv/core/membership/retired-peers.js';
 import { secureDialer } from '../../net/secure-dialer.js';
 import { ReplicaConnection } from '../../rpc/client.js';
+import { quotedKey } from '../continuations.js';
 import { describeFailure } from '../failure.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { showLines } from '../standard-streams.js';
 import { shellWord } from './certs-run.js';
+import type { Matches } from './erase-matches.js';
 import { ErasingReplica, type Selection } from './erasing-replica.js';
 import { Erasure } from './erasure.js';
 
-const LISTED_KEYS_MAX = 20;
+/** The most keys that were not found, and are tried as prefixes. */
+const HINTS_MAX = 20;
 
 export interface EraseTask extends Selection {
   readonly kind: 'erase';
@@ -45,34 +48,28 @@ export async function handleErase(request: ClientRequest, task: EraseTask): Prom
     if (terms === undefined) throw [...skipped.values()][0];
 
     const replicas = new Map<string, ErasingReplica>();
-    for (const { direct, status } of reached) {
+    for (const replica of reached) {
+      const { carrier, status } = replica;
       if (status.terms.cluster !== terms.cluster)
         throw new BaristaError('ERR_OPTION', 'the replicas belong to different clusters', {
           advice: 'Nothing was changed.',
         });
-      if (direct !== null)
-        replicas.set(
-          replicaIdOf(status.origin),
-          new ErasingReplica(direct, opened.get(direct) as Address, request, task),
-        );
+      const address = opened.get(carrier) as Address;
+      replicas.set(replicaIdOf(status.origin), new ErasingReplica(replica, address, request, task));
     }
 
     const erasure = new Erasure(replicas, say);
-    const keys = await erasure.keys();
+    const matches = await erasure.match(task);
     if (erasure.replicas.size > 0) {
-      announce(keys, terms.cluster, [...erasure.replicas.keys()]);
+      await announce(matches, terms.cluster, erasure.replicas);
       if (!task.isConfirmed && !(await confirm())) return 1;
-      await erasure.run(keys, terms.retryWindowMs, task.replicationTimeoutMs);
+      await erasure.run(matches.keys, terms.retryWindowMs, task.replicationTimeoutMs);
     }
 
     // A member may have joined during the wait, and received the values.
     const atEnd = await connectAll(request.at, request.timeoutMs, open, () => undefined);
-    return await report(
-      task,
-      [...reached, ...atEnd],
-      [...erasure.replicas.keys()],
-      new Map([...skipped, ...erasure.failures]),
-    );
+    const failures = new Map([...skipped, ...erasure.failures]);
+    return await report(task, matches, erasure, { reached: [...reached, ...atEnd], opened, failures });
   } finally {
     for (const connection of opened.keys()) connection.close();
   }
@@ -82,12 +79,20 @@ function say(line: string): void {
   process.stderr.write(`${printable(line)}\n`);
 }
 
-function announce(keys: ReadonlySet<string>, cluster: string, ids: readonly string[]): void {
-  say(`Keys to erase from cluster ${cluster}, with their history, conflicts and attachments: ${keys.size}`);
-  for (const key of [...keys].sort(compareKeys).slice(0, LISTED_KEYS_MAX)) say(`  ${quoted(key)}`);
-  if (keys.size > LISTED_KEYS_MAX) say(`  and ${keys.size - LISTED_KEYS_MAX} more`);
-  if (keys.size === 0) say('No key matches, but the files may still have values that were deleted earlier.');
-  say(`Replicas whose files will be rewritten: ${ids.join(', ')}`);
+async function announce(matches: Matches, cluster: string, replicas: Erasure['replicas']): Promise<void> {
+  say(`Keys to erase from cluster ${cluster}, with their history, conflicts and attachments: ${matches.keys.size}`);
+  for (const line of matches.before()) say(line);
+
+  const [first] = replicas.values();
+  for (const key of matches.missing.slice(0, HINTS_MAX)) {
+    // Only a hint, so its failure is left to the next step.
+    const longer = await first?.keyUnder(key).catch(() => undefined);
+    if (longer !== undefined)
+      say(`${quotedKey(key)} is no key, but a prefix of ${quotedKey(longer)}. Only --prefix erases such keys.`);
+  }
+
+  if (matches.isEmpty) say('No key matches, but the files may still have values that were deleted long ago.');
+  say(`Replicas whose files will be rewritten: ${[...replicas.keys()].join(', ')}`);
 }
 
 async function confirm(): Promise<boolean> {
@@ -101,13 +106,20 @@ async function confirm(): Promise<boolean> {
   return isYes;
 }
 
-/** Prints the outcome for each member, including those to which no link leads. Returns the exit status. */
+interface Contacts {
+  readonly reached: readonly Connected[];
+  readonly opened: ReadonlyMap<ReplicaConnection, Address>;
+  readonly failures: ReadonlyMap<string, BaristaError>;
+}
+
+/** Prints the outcome for each argument, and each member, including those to which no link leads. Returns the exit status. */
 async function report(
   task: EraseTask,
-  reached: readonly Connected[],
-  erased: readonly string[],
-  failures: ReadonlyMap<string, BaristaError>,
+  matches: Matches,
+  erasure: Erasure,
+  { reached, opened, failures }: Contacts,
 ): Promise<number> {
+  const erased = [...erasure.replicas.keys()];
   const statuses = reached.map(({ status }) => status);
   const origins = statuses.flatMap(({ origin, seen, waitsFor }) => [
     origin,
@@ -122,24 +134,36 @@ async function report(
     (id) => !retired.has(id),
   );
   const remaining = [...new Set([...members, ...failures.keys()])].filter((id) => !erased.includes(id));
-  await showLines([...erased.map((id) => `erased ${id}`), ...remaining.map((id) => `remains ${id}`)].map(printable));
+  const verb = matches.isEmpty ? 'purged' : 'erased';
+  await showLines([...erased.map((id) => `${verb} ${id}`), ...remaining.map((id) => `remains ${id}`)].map(printable));
+  for (const line of matches.after(remaining)) say(line);
 
   const words = task.prefix === null ? ['--', ...task.keys] : ['--prefix', task.prefix];
   for (const id of remaining) {
     const advice = 'An embedded replica needs the option `listen`. If the replica is gone, retire it.';
     const error = failures.get(id) ?? new BaristaError('ERR_CONN', 'it was not reached from here', { advice });
-    const advised =
-      error.code === 'ERR_UNKNOWN_METHOD' ? error.advised('It runs an earlier version. Upgrade it.') : error;
-    process.stderr.write(describeFailure(`barista: replica ${printable(id)}: `, advised));
+    const own = reached.find(({ status }) => replicaIdOf(status.origin) === id);
+    const isOld = error.code === 'ERR_UNKNOWN_METHOD';
+    const upgrade =
+      own?.direct === null
+        ? 'Erasure over a link needs a version after 0.6.0 at both ends. Upgrade them, or run the command on its machine.'
+        : 'It runs an earlier version. Upgrade it.';
+    process.stderr.write(
+      describeFailure(`barista: replica ${printable(id)}: `, isOld ? error.advised(upgrade) : error),
+    );
 
-    const own = reached.find(({ direct, status }) => direct !== null && replicaIdOf(status.origin) === id);
     const link = statuses.flatMap(({ links }) => links).find(({ peer }) => peer === id);
-    const at = own?.where ?? (link?.address.port ? formatAddress(link.address) : 'HOST:PORT');
+    const address = own === undefined ? link?.address : opened.get(own.carrier);
+    const at = address?.port ? formatAddress(address) : 'HOST:PORT';
     say(`  Then run there: barista erase --at ${[at, ...words].map(shellWord).join(' ')}`);
   }
+  for (const id of erasure.withUnknownReasons)
+    say(
+      `Replica ${id} runs an earlier version, and may still hold the reasons for which it refused writes of devices.`,
+    );
   for (const id of retired)
     if (!erased.includes(id)) say(`Replica ${id} is retired. If its disk still exists, wipe it.`);
-  if (remaining.length > 0) return 1;
+  if (remaining.length > 0 || matches.isMistyped) return 1;
 
   say('Next: call device.purge() on devices, run `barista hub erase` at a hub, and then replace the backups.');
   return 0;

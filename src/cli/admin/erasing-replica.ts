@@ -1,9 +1,15 @@
+import { randomBytes } from 'node:crypto';
 import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
-import { type Done, promised } from '../../base/outcome.js';
-import { binary } from '../../client/library.js';
+import type { ClientId } from '../../base/ids.js';
+import { promised } from '../../base/outcome.js';
+import type { Connected } from '../../client/connect-all.js';
+import { CONFLICTS_PAGE } from '../../client/session/limits.js';
+import { type AskConflicts, pagesOf } from '../../client/session/session-conflicts.js';
+import { batchesOf, dismissalOf } from '../../client/session/session-dismissals.js';
 import type { StabilizeReply, Status } from '../../kv/core/messages/admin.js';
-import type { ReplicaConnection } from '../../rpc/client.js';
+import { Session } from '../../kv/core/sessions/session.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
 import { REMAINS_KEYS_MAX, type RemainsReply, type RemainsRequest } from '../../rpc/remains.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { libraryClient } from '../kv/library-client.js';
@@ -17,16 +23,28 @@ const PURGE_MS = 600_000;
 /** Some keys, or a prefix. */
 export type Selection = Pick<RemainsRequest, 'keys' | 'prefix'>;
 
-type Found = Omit<RemainsReply, 'upTo'>;
+export type Found = Pick<RemainsReply, 'present' | 'deleted' | 'tombstones'>;
 
-/** The steps of an erasure at one replica. Each can be repeated. */
+/** The numbers of marks that hold the reason of a refusal, and of those that were just written again without it. */
+export interface Reasons {
+  readonly held: number;
+  readonly removed: number;
+}
+
+/**
+ * The steps of an erasure at one replica. Each can be repeated. If the replica is reached over a link, the writes are made
+ * at the other end, which checks the user's permissions.
+ */
 export class ErasingReplica {
-  readonly #connection: ReplicaConnection;
+  readonly #connection: Connected['connection'];
+  readonly #carrier: Connected['carrier'];
   readonly #request: ClientRequest;
   readonly #selection: Selection;
 
-  constructor(connection: ReplicaConnection, address: Address, request: ClientRequest, selection: Selection) {
+  /** `address` is that of the carrier. */
+  constructor({ connection, carrier }: Connected, address: Address, request: ClientRequest, selection: Selection) {
     this.#connection = connection;
+    this.#carrier = carrier;
     this.#request = { ...request, at: [address] };
     this.#selection = selection;
   }
@@ -37,28 +55,42 @@ export class ErasingReplica {
 
   async find({ removesContent = false } = {}): Promise<Found> {
     const { keys, prefix } = this.#selection;
-    const found = { present: [] as string[], deleted: [] as string[] };
+    const [present, deleted] = [[] as string[], [] as string[]];
+    let tombstones: string[] | undefined;
     let after: string | null = null;
     for (let at = 0; at === 0 || at < keys.length || after !== null; at += REMAINS_KEYS_MAX) {
-      const request: RemainsRequest = { keys: keys.slice(at, at + REMAINS_KEYS_MAX), prefix, after, removesContent };
-      const page = await promised<RemainsReply>((done) =>
-        this.#connection.call('remains', request, this.#request.timeoutMs, done as Done<never>),
-      );
-      found.present.push(...page.present);
-      found.deleted.push(...page.deleted);
+      const page = await this.#remains({ keys: keys.slice(at, at + REMAINS_KEYS_MAX), prefix, after, removesContent });
+      present.push(...page.present);
+      deleted.push(...page.deleted);
+      if (page.tombstones !== undefined) {
+        tombstones ??= [];
+        tombstones.push(...page.tombstones);
+      }
       after = page.upTo;
-      if (found.present.length + found.deleted.length > KEYS_MAX)
+      if (present.length + deleted.length > KEYS_MAX)
         throw new BaristaError('ERR_OPTION', `more than ${KEYS_MAX} keys match`, {
           advice: 'Erase them in parts, with longer prefixes.',
         });
     }
-    return found;
+    return { present, deleted, tombstones };
+  }
+
+  /** One of the first keys with this prefix that have a value. */
+  async keyUnder(prefix: string): Promise<string | undefined> {
+    return (await this.#remains({ keys: [], prefix, after: null, removesContent: false })).present[0];
   }
 
   /** Deletes the confirmed keys that the replica has after a pull. A second delete would restart the wait for compaction. */
   async delete(confirmed: ReadonlySet<string>): Promise<number> {
     await this.#stabilize({ compact: false });
     const keys = (await this.find()).present.filter((key) => confirmed.has(key));
+
+    // A delete at the carrier must follow the values that only this replica has so far.
+    const { timeoutMs } = this.#request;
+    if (keys.length > 0 && this.#connection !== this.#carrier) {
+      const request = { needs: (await this.status()).seen, budgetMs: timeoutMs };
+      await promised((done) => this.#carrier.holds(request, 2 * timeoutMs, done));
+    }
 
     await using client = await libraryClient(this.#request);
     const values = client.session().collection('');
@@ -69,14 +101,43 @@ export class ErasingReplica {
 
   /** Dismisses the conflicts of the confirmed keys, which hold the values that lost. Returns their number. */
   async dismiss(confirmed: ReadonlySet<string>): Promise<number> {
-    await using client = await libraryClient(this.#request);
-    const session = client.session({ codec: binary });
-    const { keys, prefix: common } = this.#selection;
+    const { timeoutMs } = this.#request;
+    const { prefix: common } = this.#selection;
     const losers = [];
-    for (const prefix of common === null ? keys : [common])
-      for await (const { key, lost } of session.conflicts({ prefix }))
-        if (confirmed.has(key)) losers.push({ key, lost: { stamp: lost.stamp } });
-    return losers.length === 0 ? 0 : (await session.dismiss(losers)).count;
+    for (const prefix of common === null || confirmed.size === 0 ? confirmed : [common]) {
+      const ask: AskConflicts = (from) =>
+        promised((done) =>
+          this.#connection.conflicts({ prefix, from, needs: null, conflictsMax: CONFLICTS_PAGE }, timeoutMs, done),
+        );
+      for await (const { conflicts } of pagesOf(ask, { kind: 'start' }))
+        for (const { key, lost } of conflicts)
+          if (common === null ? key === prefix : confirmed.has(key)) losers.push({ key, lost: { stamp: lost.stamp } });
+    }
+
+    // The library would skip a conflict that the carrier does not list, and wait for a write that it never gets.
+    const session = new Session<KvOperation>(randomBytes(12).toString('base64url') as ClientId, []);
+    for (const batch of batchesOf(losers)) {
+      // A dismissal must be ordered after the loser, or it would be compacted first.
+      const after = Math.max(...batch.map(({ lost }) => lost.stamp.acceptTime));
+      const request = { ...session.batch(batch.map(dismissalOf)), after };
+      await promised((done) => this.#carrier.write(request, timeoutMs, done));
+    }
+    return losers.length;
+  }
+
+  /** Removes the reasons of the refusals up to an accept time. Returns null if the replica is too old for that. */
+  async removeReasons(reasonsUpTo: number): Promise<Reasons | null> {
+    const request = { keys: [], prefix: null, removesContent: false, reasonsUpTo, removesReasons: true };
+    const counts = { held: 0, removed: 0 };
+    let after: string | null = null;
+    do {
+      const { reasons, reasonsRemoved = 0, upTo }: RemainsReply = await this.#remains({ after, ...request });
+      if (reasons === undefined) return null;
+      counts.held += reasons;
+      counts.removed += reasonsRemoved;
+      after = upTo;
+    } while (after !== null);
+    return counts;
   }
 
   async compact(): Promise<void> {
@@ -94,6 +155,10 @@ export class ErasingReplica {
       throw new BaristaError('ERR_TIMEOUT', 'it has not finished rewriting its files', {
         advice: 'Use a --timeout above 10m.',
       });
+  }
+
+  #remains(request: RemainsRequest): Promise<RemainsReply> {
+    return promised((done) => this.#connection.call('remains', request, this.#request.timeoutMs, done));
   }
 
   #stabilize(

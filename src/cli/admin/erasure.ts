@@ -4,7 +4,8 @@ import { replicaIdOf } from '../../base/ids.js';
 import { quoted } from '../../base/printable.js';
 import { hasNotice } from '../../client/status-notices.js';
 import { monotonicMs } from '../../net/system.js';
-import type { ErasingReplica } from './erasing-replica.js';
+import { Matches } from './erase-matches.js';
+import type { ErasingReplica, Selection } from './erasing-replica.js';
 
 /** How long compaction may take beyond two retry windows and the replication timeout. */
 const SLACK_MS = 120_000;
@@ -16,6 +17,8 @@ export class Erasure {
   /** The replicas that have passed every step so far, and the errors of the others, by ID. */
   readonly replicas: Map<string, ErasingReplica>;
   readonly failures = new Map<string, BaristaError>();
+  /** The replicas that cannot tell whether they hold the reasons of refusals. */
+  readonly withUnknownReasons = new Set<string>();
   readonly #say: (line: string) => void;
 
   constructor(replicas: Map<string, ErasingReplica>, say: (line: string) => void) {
@@ -23,14 +26,11 @@ export class Erasure {
     this.#say = say;
   }
 
-  /** The selected keys of which any replica has something. Changes nothing. */
-  async keys(): Promise<ReadonlySet<string>> {
-    const keys = new Set<string>();
-    await this.#atEach(async (replica) => {
-      const { present, deleted } = await replica.find();
-      for (const key of [...present, ...deleted]) keys.add(key);
-    });
-    return keys;
+  /** Finds the selected keys of which any replica has something. Changes nothing. */
+  async match(selection: Selection): Promise<Matches> {
+    const matches = new Matches(selection);
+    await this.#atEach(async (replica) => matches.add(await replica.find()));
+    return matches;
   }
 
   async run(confirmed: ReadonlySet<string>, retryWindowMs: number, replicationTimeoutMs: number): Promise<void> {
@@ -64,28 +64,35 @@ export class Erasure {
     replicationTimeoutMs: number,
   ): Promise<void> {
     const began = monotonicMs();
-    // Dismissals are writes too, and so restart the wait.
+    // Dismissals and marks without reasons are writes too, and so restart the wait.
     let writtenAt = began;
+    let awaited = deletedAt;
     for (;;) {
       const waiting: string[] = [];
       await this.#atEach(async (replica, id) => {
         await replica.compact();
         const { deleted } = await replica.find();
         const left = new Set(deleted.filter((key) => confirmed.has(key)));
+        const dismissed = await replica.dismiss(left);
+        const reasons = await replica.removeReasons(deletedAt);
+        const { held = 0, removed = 0 } = reasons ?? {};
+        if (reasons === null) this.withUnknownReasons.add(id);
+
         const status = await replica.status();
+        if (dismissed > 0) this.#say(`${id}: conflicts dismissed: ${dismissed}`);
+        if (removed > 0) this.#say(`${id}: marks of devices whose reasons of refusals were removed: ${removed}`);
+        if (dismissed + removed > 0) {
+          writtenAt = Math.min(monotonicMs(), began + 2 * retryWindowMs);
+          awaited = Math.max(awaited, status.seen.highestTime());
+        }
+
         // A snapshot that is still arriving may hold the values outside the replica's storage.
         const isReceiving = hasNotice(status, 'catching-up', 'snapshot');
-        if (left.size === 0 && !isReceiving) return;
-
-        const count = await replica.dismiss(left);
-        if (count > 0) {
-          this.#say(`${id}: conflicts dismissed: ${count}`);
-          writtenAt = Math.min(monotonicMs(), began + 2 * retryWindowMs);
-        }
+        if (left.size === 0 && held === 0 && !isReceiving) return;
 
         const { stable, waitsFor, unmet } = status;
         const absent = [...waitsFor.map(replicaIdOf), ...unmet].filter((member) => !this.replicas.has(member));
-        if (stable < deletedAt && absent.length > 0 && monotonicMs() > began + replicationTimeoutMs) {
+        if (stable < awaited && absent.length > 0 && monotonicMs() > began + replicationTimeoutMs) {
           const advice = 'Reconnect those members, or retire them if they are gone.';
           throw new BaristaError('ERR_TIMEOUT', `it keeps the deleted values for ${absent.join(', ')}`, { advice });
         }

@@ -103,13 +103,6 @@ export async function handleUnlink(request: ClientRequest, task: UnlinkTask): Pr
   });
 }
 
-export async function handleRetire(request: ClientRequest, task: RetireTask): Promise<number> {
-  const { timeoutMs } = request;
-  return withReplica(request, async (replica) => {
-    await promised<void>((done) => replica.retire({ id: task.id as ReplicaId }, timeoutMs, done));
-  });
-}
-
 /** Only reads the status. An earlier version would answer the call `repairClock` by changing timestamps. */
 export async function handleRepairClock(request: ClientRequest, _task: RepairClockTask): Promise<number> {
   return withReplica(request, async (replica) => {
@@ -148,7 +141,5 @@ export type LinkTask = { readonly kind: 'link'; readonly peer: Peer };
 export type UnlinkTask = { readonly kind: 'unlink'; readonly peer: string };
 
 export type RepairClockTask = { readonly kind: 'repair-clock' };
-
-export type RetireTask = { readonly kind: 'retire'; readonly id: string };
 
 export type StoreTask = { readonly kind: 'store'; readonly json: boolean };

@@ -104,7 +104,7 @@ export async function dismissAll(pages: AsyncIterable<Page> | Iterable<Page>, su
 }
 
 /** A batch has at most one write on each key, so the n-th dismissal on a key goes into the n-th layer of batches. */
-function batchesOf(conflicts: readonly LoserName[]): readonly (readonly LoserName[])[] {
+export function batchesOf(conflicts: readonly LoserName[]): readonly (readonly LoserName[])[] {
   const layers: LoserName[][][] = [];
   const counts = new Map<string, number>();
   for (const { key, lost } of conflicts) {

@@ -44,10 +44,13 @@ export async function listen(assembly: Assembly, store: Store, { host, port }: A
     status: (done) => statusOf(store, opened, done),
     pull: answeringWithFleet(announcingInspections(ofStore.pull, relay), opened.fleet),
   });
+  const remains = servedRemains(store, environment.clock);
   opened.responder = assembly.add(
     new InspectionResponder({
       self: () => store.data.id(),
       service: unguarded,
+      remains,
+      refusalToErase: (peer) => control?.refusalToEraseFor(peer) ?? null,
       reach: (expects) => {
         const address = driver.linkTo(expects)?.address;
         if (address === undefined) return null;
@@ -63,7 +66,7 @@ export async function listen(assembly: Assembly, store: Store, { host, port }: A
     service: { ...(control?.guard(unguarded) ?? unguarded), arriving: () => driver.arriving() },
     group: group === undefined ? NO_GROUP : (control?.guardGroup(group) ?? group),
     recordBackup: backupRecorder(assembly, store),
-    remains: servedRemains(store),
+    remains,
     inspections: servedInspections(relay, control),
     fleet: opened.fleet === undefined ? NO_FLEET : servedFleet(opened.fleet, store),
     tls: store.certificates,

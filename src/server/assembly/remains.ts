@@ -1,11 +1,14 @@
+import { MARK_KEYS } from '../../base/device-id.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import { ARCHIVE_KEYS } from '../../base/limits.js';
-import { fail, succeed } from '../../base/outcome.js';
+import { fail, promised, succeed } from '../../base/outcome.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
+import type { Clock } from '../../base/time.js';
+import { erasingReasons, hasReasons } from '../../device/service/reasons.js';
 import { Archive, TOMBSTONES } from '../../kv/core/bases/archive.js';
 import { unfold } from '../../kv/core/keys/trail.js';
-import { firstItems } from '../../kv/core/model/sequences.js';
+import { firstItems, listOf } from '../../kv/core/model/sequences.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Write } from '../../kv/core/model/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
@@ -13,13 +16,18 @@ import { dismissed } from '../../kv/machine/kv-conflicts.js';
 import { REMAINS_KEYS_MAX, type Remains, type RemainsReply, type RemainsRequest } from '../../rpc/remains.js';
 import type { Store } from './store.js';
 
+/** The most marks that one request examines. */
+const MARKS_MAX = 2_000;
+
 /** Answers `barista erase` from the storage. Reads would miss expired values, and the removed members of an empty set. */
-export function servedRemains(store: Store): Remains {
+export function servedRemains(store: Store, clock: Clock): Remains {
   return (request, done, principal) => {
     const refusal = store.control?.refusalOfRemains(principal) ?? null;
     if (refusal !== null) return done(fail(refusal));
-    remainsIn(store, request).then(
-      (reply) => done(succeed(reply)),
+    const { reasonsUpTo } = request;
+    const reply = reasonsUpTo === undefined ? remainsIn(store, request) : reasonsIn(store, request, reasonsUpTo, clock);
+    reply.then(
+      (found) => done(succeed(found)),
       (thrown: unknown) => done(fail(toBaristaError(thrown, 'ERR_STORAGE'))),
     );
   };
@@ -40,7 +48,37 @@ async function remainsIn(store: Store, { keys, prefix, after, removesContent }: 
 
   const { present, deleted, gone } = found;
   if (removesContent) await store.attachments.store.releaseKeys(gone, (key) => stageOf(store, key) === 'gone');
-  return { present, deleted, upTo: page[REMAINS_KEYS_MAX - 1] ?? null };
+  const tombstones = gone.filter((key) => baseOf(store, key) !== null);
+  return { present, deleted, tombstones, upTo: page[REMAINS_KEYS_MAX - 1] ?? null };
+}
+
+/** Counts the marks of a page that hold the reason of a refusal, also in an overwritten value. */
+async function reasonsIn(
+  { data, driver, control }: Store,
+  { after, removesReasons }: RemainsRequest,
+  upTo: number,
+  clock: Clock,
+): Promise<RemainsReply> {
+  const page: string[] = [];
+  const holding: string[] = [];
+  data.storage.walk(after ?? MARK_KEYS, false, (key, { base, history }) => {
+    if (!key.startsWith(MARK_KEYS)) return false;
+    if ([...listOf(base), ...history].some((it) => it.acceptTime <= upTo && hasReasons(it))) holding.push(key);
+    return page.push(key) < MARKS_MAX;
+  });
+
+  // The conditions are those for any write of a device. A replica that fails one receives the marks from a peer.
+  const { reader, editions } = driver.feeds.core;
+  const writes = removesReasons === true && reader.claimed.isReadable && !editions.isMixed && !control?.isRestricted();
+  const batches = writes ? holding.flatMap((key) => erasingReasons(reader.claimed, key, upTo, clock.now()) ?? []) : [];
+  for (const batch of batches) {
+    const error = driver.accept(batch);
+    if (error !== null) throw error;
+  }
+  if (batches.length > 0) await promised<void>(driver.feeds.settle);
+
+  const counts = { reasons: holding.length, reasonsRemoved: batches.length };
+  return { present: [], deleted: [], upTo: page[MARKS_MAX - 1] ?? null, ...counts };
 }
 
 /** The next keys of a prefix that have a write, a tombstone or a conflict. The first page begins with the prefix itself. */
@@ -60,12 +98,16 @@ function pageUnder(
     .slice(0, REMAINS_KEYS_MAX);
 }
 
-function stageOf({ data: { storage }, driver }: Store, key: string): 'present' | 'deleted' | 'gone' {
-  const { rules } = driver.feeds.core;
-  const base = storage.base(key) ?? storage.base(TOMBSTONES + key);
+function baseOf({ data: { storage } }: Store, key: string): Write<KvOperation> | null {
+  return storage.base(key) ?? storage.base(TOMBSTONES + key);
+}
+
+function stageOf(store: Store, key: string): 'present' | 'deleted' | 'gone' {
+  const { rules } = store.driver.feeds.core;
+  const base = baseOf(store, key);
   const { floor, writes: trail } = unfold(base && { ...base, key }, rules);
   const writes = [...(floor === null ? [] : [floor]), ...trail];
-  const logged = storage.history(key);
+  const logged = store.data.storage.history(key);
   if (logged.length === 0) return writes.some(hasValue) ? 'present' : 'gone';
 
   // A write that has arrived late is in the log, although it may precede the base.

@@ -1,0 +1,52 @@
+import { formatMember } from '../../../master/output/format.js';
+import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { promised } from '../../base/outcome.js';
+import { printable } from '../../base/printable.js';
+import { askFleet } from '../../client/ask-fleet.js';
+import type { Status } from '../../kv/core/messages/admin.js';
+import { timeText } from '../../net/tls/expiry.js';
+import type { FleetMember } from '../../rpc/fleet.js';
+import type { ClientRequest } from '../kv/client-request.js';
+import { withReplica } from '../kv/connections.js';
+import { printMessage } from '../print-message.js';
+
+export interface RetireTask {
+  readonly kind: 'retire';
+  readonly id: string;
+}
+
+export async function handleRetire(request: ClientRequest, { id }: RetireTask): Promise<number> {
+  const { timeoutMs } = request;
+  const say = (line: string): void => printMessage(printable(line));
+  return withReplica(request, async (replica) => {
+    const status = await promised<Status>((done) => replica.status(timeoutMs, done));
+    const members = otherMembersOf(status);
+    const matched = members.findLast((origin) => replicaIdOf(origin) === id);
+    const name = matched === undefined ? id : formatMember(matched);
+
+    // Without a match, the replica says why it refuses.
+    if (matched !== undefined) {
+      // A restricted replica, or one of an earlier release, has no list of the fleet.
+      const member = (await askFleet(replica, timeoutMs).catch(() => [])).find((it) => it.id === id);
+      say(`${id} matches the member ${name} of cluster ${status.terms.cluster}${contactOf(member)}`);
+      for (const { text } of member?.notices ?? []) say(`notice ${id}: ${text}`);
+    }
+
+    await promised<void>((done) => replica.retire({ id: id as ReplicaId }, timeoutMs, done));
+    say(`retired ${name}`);
+    const copies = new Set(members.map(replicaIdOf).filter((it) => it !== id && baseIdOf(it) === id));
+    if (copies.size > 0) say(`not retired, although started under the same ID: ${[...copies].join(', ')}`);
+  });
+}
+
+/** The latest incarnation of each other replica, unless that is retired. */
+function otherMembersOf({ origin, seen, retired }: Status): readonly Origin[] {
+  const latest = new Map(seen.sorted().map(([member]) => [replicaIdOf(member), member]));
+  latest.delete(replicaIdOf(origin));
+  return [...latest.values()].filter((member) => !retired.includes(member));
+}
+
+function contactOf(member: FleetMember | undefined): string {
+  if (member?.state === 'connected') return ', which is still connected. If it keeps running, it joins again';
+  return member?.heardAt == null ? '' : `, which was last heard at ${timeText(member.heardAt)}`;
+}

@@ -6,7 +6,6 @@ import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
 import { newFileError, systemCodeOf } from '../../base/file-error.js';
 import { baseIdOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { printable } from '../../base/printable.js';
-import { askFleet } from '../../client/ask-fleet.js';
 import { flushName } from '../../disk/node/flush-output.js';
 import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
 import type { Status } from '../../kv/core/messages/admin.js';
@@ -36,11 +35,11 @@ import { describeGrants, isEmpty, keyOf, partsOfValue, readRecord } from '../../
 import { barista } from '../../server/greeting.js';
 import { type Invitation, invitationText } from '../../server/invitation/file.js';
 import type { ClientRequest } from '../kv/client-request.js';
-import { withAny, withReplica } from '../kv/connections.js';
+import { withReplica } from '../kv/connections.js';
 import type { Peer } from '../option-values.js';
 import { printMessage } from '../print-message.js';
 import { shellWord } from './certs-run.js';
-import { membersOutsideStore, statusForAuthority } from './known-replicas.js';
+import { statusForAuthority, warnOfUnenforced } from './known-replicas.js';
 
 export interface InviteTask {
   readonly kind: 'invite';
@@ -172,32 +171,6 @@ function peersOf({ at }: ClientRequest, statuses: readonly Status[], task: Invit
     );
   }
   return peers;
-}
-
-/** Names the members at which a revocation will have no effect. Throws if the asked replica is one of them. */
-export async function warnOfUnenforced(
-  request: ClientRequest,
-  task: Pick<InviteTask, 'replica' | 'authority'>,
-  status: Status & { readonly at: Address },
-): Promise<void> {
-  await withAny({ ...request, at: [status.at], tls: credentialsOf(task, request.tls, 'replica') }, async (replica) => {
-    const members = await askFleet(replica, request.timeoutMs).catch((thrown) => {
-      const error = toBaristaError(thrown);
-      if (error.code !== 'ERR_UNKNOWN_METHOD') throw error;
-      const advice = 'Nothing was changed. Upgrade it, or revoke the ID with `barista limit` and invite another.';
-      throw error.told(`replica ${replicaIdOf(status.origin)} runs a release that cannot revoke a key`).advised(advice);
-    });
-    const old = members.filter(
-      ({ id, release, state }) => release === null && state !== 'revoked' && id !== task.replica,
-    );
-    if (old.length === 0) return;
-    printMessage(
-      `these replicas may run release 0.5.0 or earlier, which admits a revoked key: ${old.map(({ id }) => id).join(', ')}`,
-    );
-  });
-  for (const { id, link } of await membersOutsideStore(request, task, status)) {
-    if (id !== task.replica) printMessage(`replica ${id} admits the earlier keys until you link it: ${link}`);
-  }
 }
 
 /** A status does not list unlinked peers. But a retired replica keeps its link until an operator removes that. */

@@ -18,8 +18,7 @@ import type { ClientRequest } from '../kv/client-request.js';
 import { withReplica } from '../kv/connections.js';
 import { printMessage } from '../print-message.js';
 import { showLines } from '../standard-streams.js';
-import { warnOfUnenforced } from './invite-run.js';
-import { statusForAuthority } from './known-replicas.js';
+import { statusForAuthority, warnOfUnenforced } from './known-replicas.js';
 
 export interface RevokeTask {
   readonly kind: 'certs';

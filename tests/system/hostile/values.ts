@@ -189,9 +189,16 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   missingAttachments: { 1: i32(1) },
   checkAttachments: { 1: text('k') },
   recordBackup: { 1: i64(5) },
-  remains: { 1: list(WireType.string, [text('k')]), 2: text('k'), 3: text('k'), 4: bool(false) },
+  remains: {
+    1: list(WireType.string, [text('k')]),
+    2: text('k'),
+    3: text('k'),
+    4: bool(false),
+    5: i64(1),
+    6: bool(false),
+  },
   inspect: { 1: text('stranger'), 2: struct({ 1: i32(1), 2: text('x') }), 3: i32(1) },
-  nextInspection: { 1: text('stranger'), 2: i32(1), 3: i64(1), 4: text('x') },
+  nextInspection: { 1: text('stranger'), 2: i32(1), 3: i64(1), 4: text('x'), 5: bool(true) },
   exportBatch: {
     1: vector(entry('stranger', 0)),
     2: struct({ 1: vector(entry('stranger', 0)), 2: vector(entry('stranger', 0)) }),

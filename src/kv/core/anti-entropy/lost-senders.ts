@@ -17,11 +17,13 @@ interface LostSendersParts {
 /** Decides when the rest of an interrupted transfer can no longer be expected. */
 export class LostSenders {
   readonly #parts: LostSendersParts;
-  /** The uptime at which each ended sender was first asked about. */
+  /** The uptime at which each sender was first found ended in this run. */
   readonly #endedAt = new Map<Origin, number>();
 
-  constructor(parts: LostSendersParts) {
+  /** `stored` are the senders of the transfers on disk. A replica that runs only briefly must not begin their wait anew. */
+  constructor(parts: LostSendersParts, stored: readonly Origin[]) {
     this.#parts = parts;
+    for (const sender of stored) this.#hasLongEnded(sender);
   }
 
   /** True if the sender was retired or replaced, or the horizon has passed since its last batch arrived at this uptime. */

@@ -128,7 +128,11 @@ class CausalCheck {
       if (last === undefined || last.change !== null) continue;
       this.#findings.looked('causal');
       if (!this.#isOlder(read, last)) continue;
-      const excuse = this.#excuses.ofStale(last.stampedWrites, read);
+      // The pages of a lost sender are in key order, so they may have a write and lack its past, which is gone with the disk.
+      const isOfPages = (it: StampedWrite): boolean =>
+        this.#excuses.ofUncovered(it, read, { replica: null, end: read.end }) === 'gap';
+      const excuse =
+        this.#excuses.ofStale(last.stampedWrites, read) ?? (last.stampedWrites.some(isOfPages) ? 'gap' : null);
       const message = (): string => `${describeRead(read)}: in its past is ${describeOperation(last)}`;
       this.#findings.judge('causal', excuse, message, { step: read, needed: last.stampedWrites[0] });
     }

@@ -2,8 +2,18 @@ import { checkId, checkKey } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import { quoted } from '../base/printable.js';
 import { isReservedKey } from '../base/reserved-keys.js';
-import { DEFAULT_FEED, type Engine, type Erased, newPageId, type Site } from './engine.js';
+import {
+  type Contact,
+  DEFAULT_FEED,
+  type Engine,
+  type Erased,
+  type KeyCount,
+  newPageId,
+  reporterOf,
+  type Site,
+} from './engine.js';
 import { FEEDS_PER_SITE_MAX, PREFIXES_PER_SITE_MAX } from './limits.js';
+import { tombstoneOf } from './site/state-codec.js';
 import { hashOfToken, newToken } from './worker/credentials.js';
 
 /** How often `resetSite` tries to get between two pages of a busy site. */
@@ -46,6 +56,10 @@ export async function addSite(engine: Engine, name: string, changes: SiteChanges
     prefixes: prefixes?.includes('') === true ? null : (prefixes ?? before?.prefixes ?? null),
     archive,
   });
+  // Without a CA the hub cannot verify records, so a thief of the token may have planted some. The members send theirs again.
+  const isTrustNew = authority !== undefined || (isTokenNew && before?.authority === null);
+  if (isTrustNew && before?.revocations != null)
+    await engine.saveRevocations(name, { ...before.revocations, records: [] });
   return token;
 }
 
@@ -76,18 +90,24 @@ export async function renameSite(engine: Engine, from: string, to: string): Prom
   while (await engine.move(from, to));
 }
 
+/** True if the name is only that of a cluster which was refused, because it has no site. */
+export async function isRefusedCluster(engine: Engine, name: string): Promise<boolean> {
+  return (await engine.unknown()).includes(name) && (await engine.sitesOf(name)).length === 0;
+}
+
 /**
  * Removes a site with all its rows. If that is interrupted, the site stays revoked. For a refused cluster without a site,
  * it removes the line in the status.
  */
 export async function removeSite(engine: Engine, name: string): Promise<void> {
-  if ((await engine.unknown()).includes(name) && (await engine.sitesOf(name)).length === 0)
-    return engine.noteUnknown(name, true);
+  if (await isRefusedCluster(engine, name)) return engine.noteUnknown(name, true);
   const { cluster } = await siteNamed(engine, name);
   await requireNoRename(engine, name);
   // Its replicas may keep connecting.
   for (const former of new Set([name, cluster])) await engine.noteUnknown(former, true);
   await revokeSite(engine, name);
+  // The archive might refuse the values on their way out.
+  await engine.register(name, { ...(await siteNamed(engine, name)), archive: [] });
   // An open connection must ask for the new position, and its credentials are then checked.
   await resetSite(engine, name);
   while (await engine.move(name, null));
@@ -97,33 +117,56 @@ export async function removeSite(engine: Engine, name: string): Promise<void> {
 export async function retryRows(engine: Engine, name: string): Promise<number> {
   await siteNamed(engine, name);
   for (let after: string | null = ''; after !== null; ) after = await engine.retry(name, after);
+  for (let after: string | null = ''; after !== null; ) after = await engine.retryArchive(name, after);
   return (await engine.rejections()).find(({ site }) => site === name)?.count ?? 0;
 }
 
-/** Removes all that the hub has of a site's key. `feeds` are those of the site that have a value for the key. */
+/** Lists the keys of a site with this prefix of which the hub has or had a value, apart from Barista's own. */
+export async function* keysUnder(engine: Engine, site: string, prefix: string): AsyncGenerator<KeyCount> {
+  for (let after: string | null = ''; after !== null; ) {
+    const { keys, next } = await engine.keysUnder(site, prefix, after);
+    yield* keys.filter(({ key }) => !isReservedKey(key));
+    after = next;
+  }
+}
+
+/** Throws unless these keys or prefixes of the site can be erased now. */
+export async function requireErasable(engine: Engine, site: Site, keys: readonly string[]): Promise<void> {
+  for (const key of keys) {
+    const wrong = checkKey(key);
+    if (wrong !== null) throw wrong;
+    if (isReservedKey(key)) throw new BaristaError('ERR_OPTION', `the key ${quoted(key)} is reserved`);
+  }
+  // Some rows would still be under the former name.
+  await requireNoRename(engine, site.name);
+}
+
+/** Removes all values of a site's key, and keeps the record of its delete. `isKnown` is false if the hub never had the key. */
 export async function eraseKey(
   engine: Engine,
   site: Site,
   key: string,
-): Promise<Erased & { readonly feeds: readonly string[] }> {
-  const wrong = checkKey(key);
-  if (wrong !== null) throw wrong;
-  if (isReservedKey(key)) throw new BaristaError('ERR_OPTION', `the key ${quoted(key)} is reserved`);
-  // Some rows would still be under the former name.
-  await requireNoRename(engine, site.name);
+): Promise<Erased & { readonly isKnown: boolean }> {
+  const [row = null] = await engine.statesOf(site.name, [key]);
+  const erased = await engine.erase(site.name, key, row === null ? undefined : tombstoneOf(row));
+  return { isKnown: row !== null || erased.count > 0, ...erased };
+}
 
-  const feeds: string[] = [];
-  for (const feed of site.feeds) if ((await engine.entriesOf(feed, [key]))[0]?.value != null) feeds.push(feed);
-  return { feeds, ...(await engine.erase(site.name, key)) };
+/** Returns the contacts that a replica ID or an origin matches. Throws ERR_HUB if there are none. */
+export async function contactsNamed(engine: Engine, site: string, replica: string): Promise<readonly Contact[]> {
+  await siteNamed(engine, site);
+  const all = await engine.contacts(site);
+  const named = all.filter(({ report }) => replica === report.replica || replica === reporterOf(report));
+  if (named.length > 0) return named;
+  throw new BaristaError('ERR_HUB', `site ${site} has no replica ${quoted(replica)}`, {
+    advice: '`barista hub status` lists the replicas.',
+  });
 }
 
 /** Removes a replica from the status. It returns with its next contact. */
 export async function forgetReplica(engine: Engine, site: string, replica: string): Promise<void> {
-  await siteNamed(engine, site);
-  if (!replica.includes('\0') && (await engine.forget(site, replica))) return;
-  throw new BaristaError('ERR_HUB', `site ${site} has no replica ${quoted(replica)}`, {
-    advice: '`barista hub status` lists the replicas.',
-  });
+  await contactsNamed(engine, site, replica);
+  await engine.forget(site, replica);
 }
 
 async function requireNoRename(engine: Engine, name: string): Promise<void> {

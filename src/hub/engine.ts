@@ -55,6 +55,8 @@ export interface Report {
   /** Its version vector, and the members that it knows. They are omitted from the report in a page. */
   readonly seen?: readonly (readonly [origin: string, time: number])[];
   readonly members?: readonly string[];
+  /** The certificate of its connection, in base64. The worker adds it. */
+  readonly certificate?: string | undefined;
 }
 
 /** The last report of a replica that was not part of a page. Times are in Unix milliseconds of the engine. */
@@ -111,6 +113,26 @@ export interface Erased {
   readonly isAtSite: boolean;
 }
 
+/** The record of a delete, with a state that holds no value. */
+export interface Tombstone {
+  readonly stamp: string;
+  readonly state: Uint8Array;
+}
+
+/** A key, with the number of its current, rejected and archived values. */
+export interface KeyCount {
+  readonly key: string;
+  readonly count: number;
+}
+
+/** What a site has told the hub about its revoked replicas. */
+export interface Revocations {
+  /** The records that the site's CA has signed about them. */
+  readonly records: readonly string[];
+  /** The origins of these replicas, each with the accept time up to which a member has accepted its writes. */
+  readonly barred: readonly (readonly [origin: string, upTo: number])[];
+}
+
 export interface Credentials extends Pick<Registration, 'tokenHash' | 'authority'> {
   readonly name: string;
   /** The time of the last registration, in Unix milliseconds of the engine; 0 if that is unknown. */
@@ -123,6 +145,9 @@ export interface Site extends Registration, Credentials {
   /** The former name while a rename is unfinished; else null. */
   readonly renamedFrom: string | null;
   readonly position: Position;
+  /** See `NewRegistration.archive`. */
+  readonly archived?: readonly string[] | null;
+  readonly revocations?: Revocations | null;
   /** The last report of a sending replica; null before the first. */
   readonly report: Report | null;
   /** The times of the last report, and of the last one without a backlog, in Unix milliseconds of the engine. */
@@ -143,6 +168,7 @@ export interface Engine {
   probe(): Promise<void>;
   /** Adds a site and its feeds, or replaces its registration. */
   register(site: string, registration: NewRegistration): Promise<void>;
+  saveRevocations(site: string, revocations: Revocations): Promise<void>;
   site(site: string): Promise<Site | null>;
   sites(): Promise<readonly Site[]>;
   /** The sites that have this name, had it before an unfinished rename, or have it for their cluster. */
@@ -178,12 +204,29 @@ export interface Engine {
    * null at the end.
    */
   retry(site: string, after: string): Promise<string | null>;
+  /** Like `retry`, for the earlier values that the archive has refused. `after` is in a format of the engine. */
+  retryArchive(site: string, after: string): Promise<string | null>;
   /** Tries again to store some rows of any site that were only locked. */
   retryLocked(): Promise<void>;
-  /** Removes obsolete rows among the next keys after `after`. Returns where to continue; null at the end. */
+  /**
+   * Removes obsolete rows among the next keys after `after`. A removal that the engine rejects is set aside. Returns where
+   * to continue; null at the end.
+   */
   sweep(site: string, after: string): Promise<string | null>;
-  /** Removes the values, the state and the archive of a key. A record without a value keeps `isAtSite` for the next call. */
-  erase(site: string, key: string): Promise<Erased>;
+  /**
+   * Removes the values, the state and the archive of a key. A record without a value keeps `isAtSite` for the next call. If
+   * the site no longer has the key, that record is `tombstone`, provided that the key still has its stamp.
+   */
+  erase(site: string, key: string, tombstone?: Tombstone): Promise<Erased>;
+  /**
+   * Returns some of the keys with this prefix of which the engine has a value or a state, or which were erased while the
+   * site had them. `after` is '' at first, and then `next`, which is null at the end.
+   */
+  keysUnder(
+    site: string,
+    prefix: string,
+    after: string,
+  ): Promise<{ readonly keys: readonly KeyCount[]; readonly next: string | null }>;
   get(site: string, key: string): Promise<Row | null>;
   /** Returns a page of the rows that follow the key `after`, in an order of the engine. '' precedes all keys. */
   rows(site: string, after: string): Promise<readonly Row[]>;
@@ -206,7 +249,7 @@ export interface Engine {
 
 /** Workers refuse another version. A revision only adds to the schema, so workers of earlier ones keep running. */
 export const SCHEMA_VERSION = 1;
-export const SCHEMA_REVISION = 3;
+export const SCHEMA_REVISION = 4;
 
 /** Two states of a key include the same writes if they share this many leading bytes. */
 export const STATE_HEAD_BYTES = 11;

@@ -20,6 +20,8 @@ export interface ListOptions {
   /** True to delete the keys that the feed has and the list has not. */
   readonly isReplacing: boolean;
   readonly isDryRun: boolean;
+  /** Called after each comparison, before anything is sent. */
+  readonly onCompared?: (differences: readonly Difference[]) => void;
 }
 
 export interface LoadedList {
@@ -49,12 +51,13 @@ export async function loadList(
   engine: Engine,
   feed: string,
   list: ReadonlyMap<string, Uint8Array>,
-  { isReplacing, isDryRun }: ListOptions,
+  { isReplacing, isDryRun, onCompared }: ListOptions,
 ): Promise<LoadedList> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const heads = await engine.heads();
     if (!heads.has(feed)) throw noFeed(feed, heads);
     const { differences, head } = await compare(engine, feed, list, isReplacing);
+    onCompared?.(differences);
     const [first = [], ...rest] = stepsOf(differences);
     const loaded = { differences, steps: 1 + rest.length };
     if (isDryRun || differences.length === 0) return loaded;

@@ -104,7 +104,8 @@ describe.skipIf(MISSING !== null)('barista hub', () => {
     expect(await run(sheet)).toMatchObject({
       stderr: expect.stringMatching(/line 2501.*--encoding.*Nothing was sent/s),
     });
-    const { stdout: differences } = await run(`${sheet} --encoding windows-1252 --replace --dry-run`);
+    const { stdout: differences, stderr: deletes } = await run(`${sheet} --encoding windows-1252 --replace --dry-run`);
+    expect(deletes).toMatch(/--replace deletes .* of the feed all.*\n {2}"/);
     expect(differences.split('\n')).toEqual(
       expect.arrayContaining([
         '~ "price/tea" "2" -> "3"',

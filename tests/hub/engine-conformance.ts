@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { addSite, removeSite, renameSite, retryRows } from '../../src/hub/admin.js';
+import { addSite, keysUnder, removeSite, renameSite, retryRows } from '../../src/hub/admin.js';
 import { MISSED_REASON, newPageId } from '../../src/hub/engine.js';
 import { JSON_DEPTH_MAX, PAGE_ROWS_MAX, SWEEP_ROWS_MAX, UNKNOWN_SITES_MAX } from '../../src/hub/limits.js';
 import { loadList } from '../../src/hub/lists.js';
@@ -88,6 +88,7 @@ export const allRows = (engine, site) => allPages((last) => engine.rows(site, la
  * - `keysWithJson(url, site)` and `keysWithTotal(url, site, digits)`: queries of head office. The second finds the
  *   values whose field `total` equals an integer.
  * - `refuse(url, site)`: makes the database reject the value `bad` for the site. Returns the function that ends that.
+ * - `refuseArchive(url, site)`: the same for the archive. `rejected(url, site)` returns the rows of the view `rejected`.
  * - `archived(url, site)`: returns the site's archive, with `key`, `value`, `json` and `reason`.
  * - `versionOf(url, site, key)`: returns something that changes whenever the row is written.
  */
@@ -144,7 +145,7 @@ export function runEngineConformance(database) {
     const site = await newSite();
     await commit(site, [row('a', '1')]);
     await engine.init();
-    expect([await engine.version(), await contentOf(site)]).toEqual([{ version: 1, revision: 3 }, { a: '1' }]);
+    expect([await engine.version(), await contentOf(site)]).toEqual([{ version: 1, revision: 4 }, { a: '1' }]);
   });
 
   const archiveOf = async (site) =>
@@ -247,6 +248,100 @@ export function runEngineConformance(database) {
     expect((await engine.statesOf(site, ['c/1']))[0]?.state).toBeUndefined();
     expect([await contentOf(site), await archiveOf(site)]).toEqual([{ 'c/10': '2' }, ['c/10 1 replaced']]);
     expect(await archiveOf(other)).toEqual(['c/1 1 replaced', 'c/10 1 replaced']);
+  });
+
+  const rejectedOf = async (site) =>
+    (await database.rejected(url, site)).map(({ key, value }) => `${key} ${value}`).sort();
+
+  test('a change whose old value the archive refuses is set aside, and the value stays until a retry', async () => {
+    const site = await archivingSite(['']);
+    await commit(site, [row('deleted', 'bad'), row('replaced', 'bad'), row('good', '1')]);
+    const allow = await database.refuseArchive(url, site);
+    const changes = [row('deleted', null, '2'), row('replaced', 'new', '2'), row('good', null, '2'), row('next', '1')];
+    expect(await engine.commit(site, await pageOf(site, changes))).toHaveLength(2);
+    expect(await retryRows(engine, site)).toBe(2);
+    expect(await contentOf(site)).toEqual({ deleted: 'bad', replaced: 'bad', next: '1' });
+
+    await allow();
+    expect(await retryRows(engine, site)).toBe(0);
+    expect(await contentOf(site)).toEqual({ replaced: 'new', next: '1' });
+    expect(await archiveOf(site)).toEqual(['deleted bad deleted', 'good 1 deleted', 'replaced bad replaced']);
+  });
+
+  test('a value that both the rows and the archive refuse blocks no later change, and is kept', async () => {
+    const site = await archivingSite(['']);
+    const allows = [await database.refuse(url, site), await database.refuseArchive(url, site)];
+    const keys = ['deleted', 'erased', 'replaced'];
+    await engine.commit(
+      site,
+      await pageOf(
+        site,
+        keys.map((key) => row(key, 'bad')),
+      ),
+    );
+    await engine.commit(
+      site,
+      await pageOf(
+        site,
+        keys.map((key) => row(key, key === 'replaced' ? 'new' : null, '2')),
+      ),
+    );
+    expect(await contentOf(site)).toEqual({ replaced: 'new' });
+    expect(await engine.erase(site, 'erased')).toEqual({ count: 1, isAtSite: false });
+    const renamed = `${site}-renamed`;
+    await renameSite(engine, site, renamed);
+    expect(await retryRows(engine, renamed)).toBe(2);
+    expect(await rejectedOf(renamed)).toEqual(['deleted bad', 'replaced bad']);
+
+    for (const allow of allows) await allow();
+    expect(await retryRows(engine, renamed)).toBe(0);
+    expect(await archiveOf(renamed)).toEqual(['deleted bad rejected', 'replaced bad rejected']);
+  });
+
+  test('a value that the archive refuses stops neither a sweep, nor an erasure, nor the removal of its site', async () => {
+    const site = await archivingSite(['']);
+    await commit(site, [row('a', 'bad'), row('b', 'old'), row('c', 'bad'), row('d', 'bad')], { copy: 1 });
+    const allow = await database.refuseArchive(url, site);
+    await commit(site, [row('d', 'bad')], { copy: 2, isWhole: true });
+    for (const _ of ['first', 'repeated'])
+      for (let after = ''; after !== null; ) after = await engine.sweep(site, after);
+    expect(await contentOf(site)).toEqual({ a: 'bad', c: 'bad', d: 'bad' });
+    expect(await rejectedOf(site)).toEqual(['a null', 'c null']);
+
+    expect(await engine.erase(site, 'a')).toEqual({ count: 1, isAtSite: false });
+    await removeSite(engine, site);
+    expect([await contentOf(site), await archiveOf(site), await rejectedOf(site)]).toEqual([{}, [], []]);
+    await allow();
+  });
+
+  test('a prefix finds each key once, with the number of its values', async () => {
+    const site = await archivingSite(['']);
+    const many = Array.from({ length: PAGE_ROWS_MAX + 5 }, (_, i) => `p/${i}`);
+    const odd = ODD_KEYS.filter((key) => Buffer.byteLength(key) < 4_000).map((key) => `p/${key}`);
+    await commit(
+      site,
+      [...many, ...odd, 'p', 'p0', 'p/\u{10ffff}', `${LONG}-1`, `${LONG}-2`].map((key) => row(key, '1')),
+    );
+    await commit(site, [...many.map((key) => row(key, '2')), ...odd.map((key) => row(key, null))]);
+    const found = async (prefix) => {
+      const all = [];
+      for await (const { key, count } of keysUnder(engine, site, prefix)) all.push(`${key} ${count}`);
+      return all.sort();
+    };
+    const expected = [...many.map((key) => `${key} 2`), ...[...odd, 'p/\u{10ffff}'].map((key) => `${key} 1`)];
+    expect(await found('p/')).toEqual(expected.sort());
+    expect(await found('p/a\0')).toEqual(['p/a\0b 1', 'p/a\0c 1']);
+    expect(await found(`${LONG}-2`)).toEqual([`${LONG}-2 1`]);
+    expect(await found('p/%')).toEqual([]);
+  });
+
+  test('the revocations of a site outlast a registration and a rename', async () => {
+    const site = await newSite();
+    const revocations = { records: ['$a\n"b"'], barred: [['till#1', 2 ** 52]] };
+    await engine.saveRevocations(site, revocations);
+    await addSite(engine, site, { archive: ['sale/'] });
+    await renameSite(engine, site, `${site}-moved`);
+    expect(await engine.site(`${site}-moved`)).toMatchObject({ revocations, archived: ['sale/'] });
   });
 
   test('a new registration keeps the position', async () => {

@@ -47,7 +47,7 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
     dump: (url) =>
       inMongo(url, async (db) => {
         const all = await Promise.all(
-          ['rows', 'states', 'archive'].map((name) => db.collection(name).find().toArray()),
+          ['rows', 'states', 'archive', 'unarchived'].map((name) => db.collection(name).find().toArray()),
         );
         return all.flat().flatMap(Object.values).join();
       }),
@@ -63,11 +63,31 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
       await validate({ $nor: [{ site, value: 'bad' }] });
       return () => validate({});
     },
+    refuseArchive: async (url, site) => {
+      const validate = (validator) => inMongo(url, (db) => db.command({ collMod: 'archive', validator }));
+      await validate({ $nor: [{ site: { $regex: `^${site}` }, value: 'bad' }] });
+      return () => validate({});
+    },
+    rejected: (url, site) => inMongo(url, (db) => db.collection('rejected').find({ site }).toArray()),
     versionOf: (url, site, key) =>
       inMongo(
         url,
         async (db) => (await storedSince(db, began)).filter((it) => it.startsWith(`${site} ${key} `)).length,
       ),
+  });
+
+  test('a sale that an index of the archive refuses does not delay the next sale', async () => {
+    const chain = await Chain.start(cluster.newDatabase());
+    await inMongo(chain.url, (db) => db.collection('archive').createIndex({ 'json.articles': 1, 'json.payments': 1 }));
+    await chain.add('shop', { archive: ['sale/'] });
+    const till = await chain.replica('shop', 'till');
+    const sale = '{"articles":["tea","cake"],"payments":["cash","voucher"]}';
+    await till.session.put('sale/1', sale);
+    await chain.untilSent(till);
+    await till.session.delete('sale/1');
+    await till.session.put('sale/2', 'soup');
+    await chain.untilHubHas('shop', { 'sale/1': sale, 'sale/2': 'soup' });
+    await chain.untilStatus('shop', { rejected: 1, problem: expect.stringContaining('sale/1') });
   });
 
   test('a login reads the document of its own site, also after a rename', async () => {

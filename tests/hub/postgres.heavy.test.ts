@@ -30,6 +30,14 @@ describe.skipIf(MISSING !== null)('PostgreSQL as an engine', () => {
       await sql(url, `alter table hub.values add constraint no_bad check (site <> '${site}' or value <> 'bad')`);
       return () => sql(url, 'alter table hub.values drop constraint no_bad');
     },
+    refuseArchive: async (url, site) => {
+      await sql(
+        url,
+        `alter table hub.archive add constraint no_bad check (site not like '${site}%' or value <> 'bad') not valid`,
+      );
+      return () => sql(url, 'alter table hub.archive drop constraint no_bad');
+    },
+    rejected: (url, site) => sql(url, 'select * from hub.rejected where site = $1', [site]),
     archived: (url, site) => sql(url, 'select * from hub.archive where site = $1', [site]),
     versionOf: (url, ...row) => sql(url, 'select xmin from hub.values where site = $1 and key = $2', row),
   });

@@ -3,7 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import type { EntryForm } from '../../formats/entry-reader.js';
 import { LOG_LEVELS, type LogLevel } from '../../server/log.js';
 import { formOf, formOptions } from '../form-options.js';
-import { host, id, oneOf, portOrAny, ttl } from '../option-values.js';
+import { host, id, oneOf, portOrAny, RepeatedOption, ttl } from '../option-values.js';
 import { rejectInapplicableOptions } from '../subcommand-options.js';
 
 /** The actions, with their arguments. */
@@ -40,6 +40,7 @@ export interface HubFlags {
   readonly feeds?: readonly string[];
   readonly prefixes?: readonly string[];
   readonly archive?: readonly string[] | false;
+  readonly prefix?: readonly string[];
   readonly siteCa?: string;
   readonly newToken?: true;
   readonly feed: string;
@@ -80,16 +81,20 @@ Actions:
   delete KEY     delete a key at the sites of a feed
   load FILE      send the changes in a CSV or JSON Lines file to a feed
   get SITE KEY   print a site's value
-  erase SITE KEY remove a key's values, state and archive; requires --yes
+  erase SITE [KEY...]
+                 remove all values of the keys, or of those with --prefix,
+                 including archived ones; requires --yes
   status         print each replica's last contact, backlog and feeds
   restore SITE   create a data directory from the site's rows
   reset SITE     have the site send everything again, and then remove the rows
                  that it no longer has; requires --yes
 
+Without --yes, erase and remove only show what they match.
+
 Exit status:
   0  success
-  1  failure, an absent key, a site listed by status --behind, or an erased key
-     that the site or a feed may still have
+  1  failure, an absent key, a site listed by status --behind, an erased key
+     that the site or a feed may still have, or a prefix given as a key to erase
   2  invalid option
 
 Examples:
@@ -146,6 +151,11 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
     .option('--json', 'for status and serve: print JSON')
     .option('--id <id>', 'for restore: the ID of the new replica', id)
     .option('--data-dir <dir>', 'for restore: an empty or new directory')
+    .addOption(
+      new RepeatedOption('--prefix <prefix>', 'for erase: all keys with this prefix; may be repeated').argParser(
+        erasedPrefixes,
+      ),
+    )
     .option('--yes', 'for erase, reset and remove: confirm it')
     .addHelpText('after', HELP);
   const formats = formOptions();
@@ -153,7 +163,10 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
     command.addOption(Object.assign(option, { description: `for load: ${option.description}` }));
   command.action(async (action: Action, words: readonly string[], flags: HubFlags) => {
     const needed = ARGUMENTS[action];
-    if (words.length !== needed.length) {
+    if (action === 'erase') {
+      if (words.length < (flags.prefix === undefined ? 2 : 1))
+        throw new BaristaError('ERR_OPTION', 'hub erase takes SITE and KEY, or SITE and --prefix');
+    } else if (words.length !== needed.length) {
       throw new BaristaError('ERR_OPTION', `hub ${action} takes ${needed.join(' and ') || 'no arguments'}`);
     }
     const serving = ['host', 'port', 'tlsCert', 'tlsKey', 'metricsPort', 'metricsHost', 'logLevel'];
@@ -172,6 +185,7 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
       json: ['status', 'serve'],
       id: ['restore'],
       dataDir: ['restore'],
+      prefix: ['erase'],
       yes: ['erase', 'reset', 'remove'],
     });
     if (action === 'restore' && (flags.id === undefined || !flags.dataDir)) {
@@ -189,6 +203,11 @@ function prefixes(text: string): readonly string[] {
   const all = [...new Set(text.split(','))];
   if (all.length > 1 && all.includes('')) throw new InvalidArgumentError('An empty prefix would match all keys.');
   return all;
+}
+
+function erasedPrefixes(text: string, before: readonly string[] = []): readonly string[] {
+  if (text === '') throw new InvalidArgumentError('An empty prefix would erase all keys. Use `barista hub remove`.');
+  return [...before, text];
 }
 
 /** Parses a comma-separated list of names. An empty string is an empty list. */

@@ -2,16 +2,7 @@ import { checkId, checkKey } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { printable, quoted } from '../../base/printable.js';
-import {
-  addSite,
-  forgetReplica,
-  removeSite,
-  renameSite,
-  resetSite,
-  retryRows,
-  revokeSite,
-  siteNamed,
-} from '../../hub/admin.js';
+import { addSite, renameSite, resetSite, retryRows, revokeSite, siteNamed } from '../../hub/admin.js';
 import type { Engine } from '../../hub/engine.js';
 import { sendToFeed } from '../../hub/lists.js';
 import { openEngine, requireSchema } from '../../hub/open-engine.js';
@@ -51,12 +42,9 @@ async function change(engine: Engine, request: HubRequest): Promise<void> {
     case 'rename':
       return renameSite(engine, first, second);
     case 'remove':
-      if (request.yes === true) return removeSite(engine, first);
-      throw new BaristaError('ERR_OPTION', `hub remove deletes site ${first} and all its rows`, {
-        advice: 'Nothing was changed. Add --yes to proceed, or keep the rows with `barista hub revoke`.',
-      });
+      return (await import('./remove-run.js')).remove(engine, request);
     case 'forget':
-      return forgetReplica(engine, first, second);
+      return (await import('./remove-run.js')).forget(engine, request);
     case 'retry':
       return retry(engine, first);
     case 'put':

@@ -8,8 +8,10 @@ import { type EntryForm, readEntries } from '../../formats/entry-reader.js';
 import type { Engine } from '../../hub/engine.js';
 import { LIST_BYTES_MAX, LIST_ENTRIES_MAX, LOAD_BYTES_MAX, LOAD_ENTRIES_MAX } from '../../hub/limits.js';
 import { checkEntry, type Difference, loadList } from '../../hub/lists.js';
+import { continuationLines } from '../continuations.js';
 import { inputPath } from '../file-argument.js';
 import type { HubRequest } from './hub-command.js';
+import { counted, printScope } from './scope.js';
 
 /** Reads and validates a whole file, and then sends its differences to a feed, or prints them. */
 export async function load(engine: Engine, path: string, { feed, form, replace, dryRun }: HubRequest): Promise<void> {
@@ -23,7 +25,10 @@ export async function load(engine: Engine, path: string, { feed, form, replace, 
       advice,
     });
   }
-  const options = { isReplacing: replace === true, isDryRun: dryRun === true };
+  const onCompared = (found: readonly Difference[]): void => {
+    if (replace === true) printScope(describeDeletes(found, feed, path));
+  };
+  const options = { isReplacing: replace === true, isDryRun: dryRun === true, onCompared };
   const { differences, steps } = await loadList(engine, feed, list, options).catch((thrown) => {
     throw thrown.code === 'ERR_ENGINE' ? withExtraAdvice(thrown, 'It is safe to load the file again.') : thrown;
   });
@@ -76,6 +81,18 @@ async function readList(
     count === 1 ? first : `${first} (${formatCount(count)} such entries)`,
   );
   return { list, warnings };
+}
+
+function describeDeletes(differences: readonly Difference[], feed: string, path: string): readonly string[] {
+  const keys = differences.filter(({ value }) => value === null).map(({ key }) => key);
+  if (keys.length === 0) return [];
+  // Keys that all begin with `price/` differ only after that.
+  let shared = keys[0] as string;
+  for (const key of keys) while (!key.startsWith(shared)) shared = shared.slice(0, -1);
+  return [
+    `--replace deletes ${counted(keys.length, 'key')} of the feed ${feed} that ${path} does not have:`,
+    ...continuationLines(shared.slice(0, shared.lastIndexOf('/') + 1), keys),
+  ];
 }
 
 function describe({ key, before, value }: Difference): string {

@@ -2,10 +2,20 @@ import { createHash } from 'node:crypto';
 import type * as Driver from 'mongodb';
 import { sameBytes } from '../../base/byte-codec.js';
 import { MARK_KEYS } from '../../base/device-id.js';
+import { HUB_KEYS } from '../../base/reserved-keys.js';
 import type { Row } from '../engine.js';
 import { bsonOf } from './bson.js';
 import { isStorableJson } from './json.js';
-import { type Collection, type InSession, pageOf, rowOf, type StoredRow, WITHOUT_JSON } from './mongo-documents.js';
+import {
+  type Collection,
+  type InSession,
+  pageOf,
+  RETRIED_ROWS_MAX,
+  rowOf,
+  type StoredRow,
+  WITHOUT_JSON,
+} from './mongo-documents.js';
+import { asRefusal, type Refused } from './mongo-refusals.js';
 
 /** A site, with its setting `NewRegistration.archive`. */
 export interface ArchivingSite {
@@ -18,9 +28,11 @@ interface Archived extends Pick<StoredRow, 'key' | 'value' | 'stamp' | 'expires'
   readonly archivedAt: Date;
 }
 
-/** The values that have left `rows`. The rules are those of the triggers in postgres-archive.ts. */
+/** The values that have left `rows`. The rules are those of the triggers in postgres-archive.ts. Methods throw RowsRefused. */
 export class MongoArchive {
   readonly documents: Collection;
+  /** The values that were set aside and then replaced, and that the archive has refused too. */
+  readonly refused: Collection;
   readonly #values: Collection;
   readonly #others: Collection;
   readonly #driver: typeof Driver;
@@ -28,6 +40,7 @@ export class MongoArchive {
   constructor(driver: typeof Driver, db: Driver.Db) {
     this.#driver = driver;
     this.documents = db.collection('archive');
+    this.refused = db.collection('unarchived');
     this.#values = db.collection('rows');
     this.#others = db.collection('states');
   }
@@ -81,6 +94,7 @@ export class MongoArchive {
     { site, archive = [] }: ArchivingSite,
     filter: Driver.Document,
     rows: readonly Row[],
+    refused: Refused,
     inSession: InSession,
   ): Promise<void> {
     if (archive.length === 0) return;
@@ -91,19 +105,52 @@ export class MongoArchive {
       inSession,
     )) {
       if (isChosen(archive, old.key) && !sameBytes(rowOf(old).value ?? undefined, next.get(old.key)))
-        await this.#add(site, [archivedOf(old, 'rejected')], inSession);
+        await this.#addRejected(site, archivedOf(old, 'rejected'), refused, inSession);
     }
+  }
+
+  /** See `Engine.retryArchive`. */
+  async retry(site: string, after: string, refused: Refused, inSession: InSession): Promise<string | null> {
+    const found = this.refused.find<Archived & { _id: string }>({ site, _id: { $gt: after } }, inSession);
+    const page = await found.sort({ _id: 1 }).limit(RETRIED_ROWS_MAX).toArray();
+    await this.refused.deleteMany({ _id: { $in: page.map(({ _id }) => _id) } }, inSession);
+    for (const version of page) await this.#addRejected(site, { ...version, reason: 'rejected' }, refused, inSession);
+    return page.at(-1)?._id ?? null;
+  }
+
+  /** Returns the number of removed values. */
+  async erase(site: string, key: string, inSession: InSession): Promise<number> {
+    let count = 0;
+    for (const collection of [this.documents, this.refused])
+      count += (await collection.deleteMany({ site, key }, inSession)).deletedCount;
+    return count;
   }
 
   /** Moves some documents to the site `to`, or deletes them if that is null. False if there were none. */
   async move(from: string, to: string | null, inSession: InSession): Promise<boolean> {
-    const found = this.documents.find<Archived & { _id: string }>({ site: from }, { ...inSession, ...WITHOUT_JSON });
-    const { page } = await pageOf(found);
-    if (page.length === 0) return false;
+    for (const collection of [this.documents, this.refused]) {
+      const found = collection.find<Archived & { _id: string }>({ site: from }, { ...inSession, ...WITHOUT_JSON });
+      const { page } = await pageOf(found);
+      if (page.length === 0) continue;
 
-    await this.documents.deleteMany({ site: from, _id: { $in: page.map(({ _id }) => _id) } }, inSession);
-    if (to !== null) await this.#add(to, page, inSession);
-    return true;
+      await collection.deleteMany({ site: from, _id: { $in: page.map(({ _id }) => _id) } }, inSession);
+      if (to === null) return true;
+      if (collection === this.documents) await this.#add(to, page, inSession);
+      else for (const version of page) await this.#keepRefused(to, version, version.reason, inSession);
+      return true;
+    }
+    return false;
+  }
+
+  #addRejected(site: string, version: Archived, refused: Refused, inSession: InSession): Promise<void> {
+    const reason = refused.get(nameOf(site, version));
+    if (reason === undefined) return this.#add(site, [version], inSession);
+    return this.#keepRefused(site, version, reason, inSession);
+  }
+
+  async #keepRefused(site: string, version: Archived, reason: string, inSession: InSession): Promise<void> {
+    const _id = idOf(site, version);
+    await this.refused.replaceOne({ _id }, { ...version, _id, site, reason }, { upsert: true, ...inSession });
   }
 
   async #add(site: string, versions: readonly Archived[], inSession: InSession): Promise<void> {
@@ -120,7 +167,14 @@ export class MongoArchive {
       const isJson = typeof value === 'string' && isStorableJson(value);
       return { ...version, _id, site, ...(isJson && { json: bsonOf(value, this.#driver.Decimal128) }) };
     });
-    if (documents.length > 0) await this.documents.insertMany(documents, inSession);
+    if (documents.length === 0) return;
+    await this.documents.insertMany(documents, inSession).catch((thrown) => {
+      throw asRefusal(
+        this.#driver,
+        thrown,
+        documents.map((version) => nameOf(site, version)),
+      );
+    });
   }
 }
 
@@ -142,6 +196,11 @@ function archivedOf(old: StoredRow, reason: Archived['reason']): Archived {
     archivedAt: new Date(),
     ...(expires && { expires }),
   };
+}
+
+/** Names a value in a refusal. For a current value, the change of its key is set aside, and the value stays. */
+function nameOf(site: string, version: Archived): string {
+  return version.reason === 'rejected' ? `${HUB_KEYS}archive/${idOf(site, version)}` : version.key;
 }
 
 function idOf(site: string, { key, stamp, value }: Archived): string {

@@ -5,6 +5,7 @@ import {
   type Position,
   type Registration,
   type Report,
+  type Revocations,
   type Row,
   type RowKind,
   type Site,
@@ -17,6 +18,9 @@ export type InSession = { readonly session: Driver.ClientSession };
 
 /** A site's own document has this key, which no row has. It lies beside the rows, so most commits involve one shard. */
 export const SITE_KEY = '';
+
+/** The number of rejected rows that one call retries. Each that fails again costs a transaction. */
+export const RETRIED_ROWS_MAX = 50;
 
 export const WITHOUT_JSON = { projection: { json: 0 }, maxTimeMS: STATEMENT_MS_MAX } as const;
 
@@ -43,6 +47,7 @@ export interface StoredSite extends Omit<Registration, 'prefixes'> {
   readonly position: Position;
   readonly prefixes?: readonly string[] | null;
   readonly archive?: readonly string[];
+  readonly revocations?: Revocations;
   readonly cluster?: string;
   readonly renamedFrom?: string;
   readonly registeredAt?: Date;
@@ -58,7 +63,8 @@ export function siteOf(stored: StoredSite): Site {
   const { cluster = name, renamedFrom = null, registeredAt, contactAt, caughtUpAt } = stored;
   const times = { contactAt: contactAt?.getTime() ?? null, caughtUpAt: caughtUpAt?.getTime() ?? null };
   const registration = { feeds, tokenHash, authority, prefixes, registeredAt: registeredAt?.getTime() ?? 0 };
-  return { name, cluster, renamedFrom, position, report, ...registration, ...times };
+  const { archive: archived = null, revocations = null } = stored;
+  return { name, cluster, renamedFrom, position, report, archived, revocations, ...registration, ...times };
 }
 
 export function entryOf({ key, value }: StoredEntry): Entry {
@@ -92,6 +98,11 @@ export function isStored(row: Row, copy: number, stored: StoredRow | undefined):
   const head = ({ state }: Row): Uint8Array | undefined => state?.subarray(0, STATE_HEAD_BYTES);
   const isSameValue = sameBytes(row.value ?? undefined, old.value ?? undefined);
   return row.stamp === old.stamp && row.expires === old.expires && isSameValue && sameBytes(head(row), head(old));
+}
+
+/** The server's order of strings. */
+export function compareStored(a: string, b: string): number {
+  return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }
 
 function sizeOfStored({ key, value, state }: StoredEntry & Partial<StoredRow>): number {

@@ -1,11 +1,12 @@
 import type * as Driver from 'mongodb';
-import { type Erased, kindOf, MISSED_REASON, type Row } from '../engine.js';
+import { type Engine, type Erased, kindOf, MISSED_REASON, type Row, type Tombstone } from '../engine.js';
 import { PAGE_ROWS_MAX } from '../limits.js';
 import { bsonOf } from './bson.js';
 import { isStorableJson } from './json.js';
 import { type ArchivingSite, hasExpired, MongoArchive } from './mongo-archive.js';
 import {
   type Collection,
+  compareStored,
   documentOf,
   type InSession,
   isStored,
@@ -14,19 +15,10 @@ import {
   type StoredRow,
   WITHOUT_JSON,
 } from './mongo-documents.js';
+import { asRefusal, type Refused } from './mongo-refusals.js';
 
 /** The fields that a row may lack. */
 const OPTIONAL = ['json', 'expires', 'state'];
-
-/** The server has refused these rows, and aborted the transaction. */
-export class RowsRefused extends Error {
-  readonly reasons: ReadonlyMap<string, string>;
-
-  constructor(reasons: ReadonlyMap<string, string>) {
-    super([...reasons.values()][0]);
-    this.reasons = reasons;
-  }
-}
 
 /** The rows of all sites: values in `rows`, and deleted, rejected and internal rows in `states`. */
 export class MongoRows {
@@ -46,14 +38,14 @@ export class MongoRows {
   async store(
     { site, archive, copy, hasReasons }: ArchivingSite & { readonly copy: number; readonly hasReasons: boolean },
     rows: readonly Row[],
-    refused: ReadonlyMap<string, string>,
+    refused: Refused,
     inSession: InSession,
   ): Promise<void> {
     const accepted = rows.filter(({ key }) => !refused.has(key));
     const puts = accepted.filter((row) => kindOf(row) === 'value');
     const gone = accepted.filter((row) => kindOf(row) === 'deleted' || kindOf(row) === 'missed');
     const among = (some: readonly Row[]): Driver.Document => ({ site, key: { $in: some.map(({ key }) => key) } });
-    if (hasReasons) await this.archive.beforeDroppingRejected({ site, archive }, among(rows), rows, inSession);
+    if (hasReasons) await this.archive.beforeDroppingRejected({ site, archive }, among(rows), rows, refused, inSession);
     await this.archive.beforeDelete(
       { site, archive },
       gone.map(({ key }) => key),
@@ -82,29 +74,62 @@ export class MongoRows {
   }
 
   /** See `Engine.erase`. */
-  async erase(site: string, key: string, copy: number, inSession: InSession): Promise<Erased> {
+  async erase(
+    site: string,
+    key: string,
+    copy: number,
+    tombstone: Tombstone | undefined,
+    inSession: InSession,
+  ): Promise<Erased> {
     const take = async (from: Collection): Promise<StoredRow | null> =>
       (await from.findOneAndDelete({ site, key }, { ...inSession, ...WITHOUT_JSON })) as StoredRow | null;
     const stored = await take(this.values);
     const other = await take(this.others);
-    const { deletedCount } = await this.archive.documents.deleteMany({ site, key }, inSession);
+    const deletedCount = await this.archive.erase(site, key, inSession);
 
     const latest = stored === null || other?.isRejected === true ? other : stored;
     const isAtSite = latest !== null && (latest.value !== null || latest.kind === 'erased') && !hasExpired(latest);
     if (isAtSite) {
       const row = { key, value: null, stamp: '', expires: rowOf(latest).expires };
       await this.others.insertOne({ ...documentOf(site, row, copy), kind: 'erased' }, inSession);
+    } else if (tombstone !== undefined && tombstone.stamp === latest?.stamp) {
+      const row = { key, value: null, expires: null, ...tombstone };
+      await this.others.insertOne({ ...documentOf(site, row, copy), kind: 'deleted' }, inSession);
     }
     return { count: deletedCount + [stored, other].filter((it) => it?.value != null).length, isAtSite };
+  }
+
+  /** See `Engine.keysUnder`. */
+  async keysUnder(site: string, prefix: string, after: string): ReturnType<Engine['keysUnder']> {
+    const range = { site, key: { $gt: after, $gte: prefix, $lt: prefix + '\u{10ffff}'.repeat(500) } };
+    const counts = new Map<string, number>();
+    const ends: string[] = [];
+    for (const collection of [this.values, this.others, this.archive.documents, this.archive.refused]) {
+      const options = { ...WITHOUT_JSON, projection: { _id: 0, key: 1, kind: 1 } };
+      const read = (more: Driver.Document): Driver.FindCursor<StoredRow> =>
+        collection.find<StoredRow>({ ...range, ...more }, options);
+      let page = await read({}).sort({ key: 1 }).limit(PAGE_ROWS_MAX).toArray();
+      if (page.length === PAGE_ROWS_MAX) {
+        // The page may end among the archived values of one key.
+        const { key: end } = page.at(-1) as StoredRow;
+        page = [...page.filter(({ key }) => key !== end), ...(await read({ key: end }).toArray())];
+        ends.push(end);
+      }
+      for (const { key, kind } of page) counts.set(key, (counts.get(key) ?? 0) + Number((kind ?? 'value') === 'value'));
+    }
+
+    const next = ends.sort(compareStored)[0] ?? null;
+    const keys = [...counts.keys()].filter((key) => next === null || compareStored(key, next) <= 0).sort(compareStored);
+    return { keys: keys.map((key) => ({ key, count: counts.get(key) as number })), next };
   }
 
   /** See `Engine.states`. */
   async after(site: string, after: string): Promise<readonly Row[]> {
     const { rows, last } = await this.#latest({ site, key: { $gt: after } });
-    const sorted = [...rows.values()].sort((a, b) => compare(a.key, b.key));
+    const sorted = [...rows.values()].sort((a, b) => compareStored(a.key, b.key));
     // One collection's page may end before the other's. The caller continues after the last key that it receives, so a
     // key beyond `last` would make it skip the unread rows of the first collection.
-    return sorted.filter(({ key }) => last === null || compare(key, last) <= 0).slice(0, PAGE_ROWS_MAX);
+    return sorted.filter(({ key }) => last === null || compareStored(key, last) <= 0).slice(0, PAGE_ROWS_MAX);
   }
 
   /** See `Engine.statesOf`. */
@@ -128,7 +153,7 @@ export class MongoRows {
     for (const stored of pages.flatMap(({ page }) => page))
       if (!rows.has(stored.key) || stored.isRejected === true) rows.set(stored.key, rowOf(stored));
     const ends = pages.flatMap(({ page, isFull }) => (isFull ? (page.at(-1) as StoredRow).key : []));
-    return { rows, last: ends.sort(compare)[0] ?? null };
+    return { rows, last: ends.sort(compareStored)[0] ?? null };
   }
 
   async #find(
@@ -166,20 +191,11 @@ export class MongoRows {
     try {
       await this.values.bulkWrite(operations as never, inSession);
     } catch (thrown) {
-      // A validator or unique index of head office refuses a row without an error label. A write conflict has a label,
-      // and is no fault of the row: set aside, a valid row would wait for `barista hub retry`.
-      const isRefusal = thrown instanceof this.#driver.MongoBulkWriteError && thrown.errorLabels.length === 0;
-      const errors = isRefusal ? [thrown.writeErrors].flat() : [];
-      if (errors.length === 0) throw thrown;
-      const reasons = errors.map(
-        ({ index, errmsg = '' }) => [(ordered[index] as Row).key, errmsg.slice(0, 500)] as const,
+      throw asRefusal(
+        this.#driver,
+        thrown,
+        ordered.map(({ key }) => key),
       );
-      throw new RowsRefused(new Map(reasons));
     }
   }
-}
-
-/** The server's order of strings. */
-function compare(a: string, b: string): number {
-  return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }

@@ -17,7 +17,7 @@ export async function createSchema(client: Driver.MongoClient, revision: number)
   }
   const rows = db.collection('rows');
   const states = db.collection('states');
-  // Each revision has added one of these.
+  // Each of the first three revisions has added one of these.
   const added = [rows, states, db.collection('archive')].slice(revision);
   for (const collection of added) {
     if (isSharded) await admin.command({ shardCollection: collection.namespace, key: SHARD_KEY });
@@ -33,6 +33,7 @@ export async function createSchema(client: Driver.MongoClient, revision: number)
   await db
     .collection('feed_entries')
     .createIndexes([{ key: { feed: 1, key: 1 }, unique: true }, { key: { feed: 1, seq: 1 } }]);
+  await db.collection('unarchived').createIndex({ site: 1, key: 1 });
   await db.collection('feed_gaps').createIndex({ feed: 1, upTo: 1 });
   await db.collection('replicas').createIndex({ site: 1, reporter: 1 }, { unique: true });
   const views = [
@@ -42,6 +43,7 @@ export async function createSchema(client: Driver.MongoClient, revision: number)
       states,
       [
         { $match: { reason: { $exists: true } } },
+        { $unionWith: 'unarchived' },
         { $project: { _id: 0, site: 1, key: 1, reason: 1, value: 1, stamp: 1 } },
       ],
     ],

@@ -19,11 +19,13 @@ import {
   type Position,
   type Rejections,
   type Report,
+  type Revocations,
   type Row,
   reporterOf,
   SCHEMA_REVISION,
   SCHEMA_VERSION,
   type Site,
+  type Tombstone,
 } from '../engine.js';
 import {
   ENGINE_ADDRESS_MS_MAX,
@@ -40,6 +42,7 @@ import {
   entryOf,
   type InSession,
   pageOf,
+  RETRIED_ROWS_MAX,
   rowOf,
   SITE_KEY,
   type StoredEntry,
@@ -48,15 +51,14 @@ import {
   siteOf,
   WITHOUT_JSON,
 } from './mongo-documents.js';
-import { MongoRows, RowsRefused } from './mongo-rows.js';
+import { type Refused, RowsRefused } from './mongo-refusals.js';
+import { MongoRows } from './mongo-rows.js';
 import { createSchema } from './mongo-schema.js';
 
 /** How long a transaction is attempted again. The driver's `withTransaction` would outlast the call by 90 seconds. */
 const RETRIES_MS_MAX = ENGINE_CALL_MS_MAX - STATEMENT_MS_MAX;
 /** The number of keys in one filter, which keeps it below the size of a document. */
 const FILTER_KEYS_MAX = 2_000;
-/** The number of rejected rows that one call retries. Each that fails again costs a transaction. */
-const RETRIED_ROWS_MAX = 50;
 /** A gap in the numbers of a feed is remembered for a year. */
 const GAP_KEPT_US = 365 * 86_400_000_000;
 const LIMITED = { maxTimeMS: STATEMENT_MS_MAX } as const;
@@ -148,6 +150,10 @@ export class MongoEngine implements Engine {
     // In a pipeline, a text that begins with a dollar sign would name a field.
     const literals = Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, { $literal: value }]));
     await this.#sites.updateOne({ site, key: SITE_KEY }, [{ $set: { ...literals, ...REGISTERED } }], LIMITED);
+  }
+
+  async saveRevocations(site: string, revocations: Revocations): Promise<void> {
+    await this.#sites.updateOne({ site, key: SITE_KEY }, { $set: { revocations } }, LIMITED);
   }
 
   async site(site: string): Promise<Site | null> {
@@ -292,6 +298,7 @@ export class MongoEngine implements Engine {
     const first = { key: { $first: '$key' }, reason: { $first: '$reason' } };
     const pipeline = [
       { $match: { reason: { $exists: true } } },
+      { $unionWith: { coll: this.#rows.archive.refused.collectionName, pipeline: [{ $set: { isRejected: true } }] } },
       { $project: { site: 1, key: 1, reason: 1, isRejected: 1 } },
       { $sort: { site: 1, isRejected: -1, key: 1 } },
       { $group: { _id: '$site', count: { $sum: 1 }, ...first } },
@@ -301,7 +308,7 @@ export class MongoEngine implements Engine {
   }
 
   retry(site: string, after: string): Promise<string | null> {
-    const attempt = async (refused: ReadonlyMap<string, string>, inSession: InSession): Promise<string | null> => {
+    const attempt = async (refused: Refused, inSession: InSession): Promise<string | null> => {
       // This write conflicts with that of a page, which may replace the same rows.
       const options = { ...inSession, ...LIMITED };
       const old = await this.#sites.findOneAndUpdate({ site, key: SITE_KEY }, { $inc: { retries: 1 } }, options);
@@ -325,6 +332,13 @@ export class MongoEngine implements Engine {
     return this.#settingAside(attempt, (work) => this.#persistently(work));
   }
 
+  retryArchive(site: string, after: string): Promise<string | null> {
+    return this.#settingAside(
+      (refused, inSession) => this.#rows.archive.retry(site, after, refused, inSession),
+      (work) => this.#persistently(work),
+    );
+  }
+
   /** A conflict with another transaction fails the whole page, so no row is set aside for a lock. */
   async retryLocked(): Promise<void> {}
 
@@ -341,23 +355,43 @@ export class MongoEngine implements Engine {
     // Expired rows stay for head office to query. The site has dropped their values, so its new copy lacks them.
     const isLive = { $or: [{ expires: { $exists: false } }, { $expr: { $gt: ['$expires', '$$NOW'] } }] };
     // Outside a transaction, a shard deletes rows one by one, and far more slowly.
-    await this.#atomically(async (inSession) => {
-      await this.#rows.archive.beforeDelete({ site, archive }, keys, { ...earlier, ...isLive }, inSession);
-      await this.#rows.values.deleteMany({ ...earlier, key: { $in: keys }, ...isLive }, inSession);
+    await this.#settingAside(async (refused, inSession) => {
+      // A value whose change in this copy was set aside is left to `barista hub retry`.
+      const aside = { site, key: { $in: keys }, copy: position.copy, isRejected: true };
+      const kept = new Set(
+        await this.#rows.others
+          .find<StoredRow>(aside, { ...inSession, projection: { key: 1 } })
+          .map(({ key }) => key)
+          .toArray(),
+      );
+      const gone = keys.filter((key) => !refused.has(key) && !kept.has(key));
+      await this.#rows.archive.beforeDelete({ site, archive }, gone, { ...earlier, ...isLive }, inSession);
+      await this.#rows.values.deleteMany({ ...earlier, key: { $in: gone }, ...isLive }, inSession);
       const others = { ...earlier, key: { $gt: after, ...(last !== null && { $lte: last }) } };
-      await this.#rows.archive.beforeDroppingRejected({ site, archive }, others, [], inSession);
+      await this.#rows.archive.beforeDroppingRejected({ site, archive }, others, [], refused, inSession);
       await this.#rows.others.deleteMany(others, inSession);
+
+      const deletes = keys
+        .filter((key) => refused.has(key))
+        .map((key) => ({ key, value: null, stamp: '', expires: null }));
+      if (deletes.length === 0) return;
+      await this.#sites.updateOne({ site, key: SITE_KEY }, { $set: { hasReasons: true } }, inSession);
+      await this.#rows.store({ site, copy: position.copy, hasReasons: false }, deletes, refused, inSession);
     });
     return last;
   }
 
-  erase(site: string, key: string): Promise<Erased> {
+  erase(site: string, key: string, tombstone?: Tombstone): Promise<Erased> {
     return this.#persistently(async (inSession) => {
       // This write conflicts with that of a page, which may archive the value.
       const options = { ...inSession, ...LIMITED };
       const old = await this.#sites.findOneAndUpdate({ site, key: SITE_KEY }, { $inc: { erasures: 1 } }, options);
-      return this.#rows.erase(site, key, old?.['position'].copy ?? 0, inSession);
+      return this.#rows.erase(site, key, old?.['position'].copy ?? 0, tombstone, inSession);
     });
+  }
+
+  keysUnder(site: string, prefix: string, after: string): ReturnType<Engine['keysUnder']> {
+    return this.#rows.keysUnder(site, prefix, after);
   }
 
   async get(site: string, key: string): Promise<Row | null> {
@@ -463,7 +497,7 @@ export class MongoEngine implements Engine {
 
   /** A refused row aborts its transaction. So the next attempt gets the reasons so far, to set those rows aside. */
   async #settingAside<T>(
-    work: (refused: ReadonlyMap<string, string>, inSession: InSession) => Promise<T>,
+    work: (refused: Refused, inSession: InSession) => Promise<T>,
     transaction = (attempt: (inSession: InSession) => Promise<T>): Promise<T> => this.#atomically(attempt),
   ): Promise<T> {
     const refused = new Map<string, string>();

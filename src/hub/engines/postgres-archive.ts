@@ -1,5 +1,6 @@
 import { MARK_KEYS } from '../../base/device-id.js';
-import { CHANGE } from './postgres-functions.js';
+import { SWEEP_ROWS_MAX } from '../limits.js';
+import { BEFORE_SINGLE_ROWS, CHANGE, isSetAside, SERVER_TROUBLE } from './postgres-functions.js';
 
 /** A merge can change a value and keep its stamp, so the digest is part of a version's identity. */
 const TABLE = `
@@ -19,16 +20,50 @@ create table if not exists hub.archive (
   primary key (site, key, digest)
 );`;
 
+/** The values that were set aside and then replaced, and that the archive has refused too. No other table can keep them. */
+const UNARCHIVED = `
+create table if not exists hub.unarchived (
+  site text collate "C" not null,
+  key text collate "C" not null,
+  value text,
+  json jsonb,
+  stamp text not null,
+  expires timestamptz,
+  key_bytes bytea,
+  value_bytes bytea,
+  reason text not null,
+  archived_at timestamptz not null default now(),
+  digest bytea not null,
+  primary key (site, key, digest)
+);
+create or replace view hub.rejected as
+  select site, key, reason, value, stamp, key_bytes, value_bytes from hub.states where reason is not null
+  union all select site, key, reason, value, stamp, key_bytes, value_bytes from hub.unarchived;`;
+
+const COLUMNS = 'site, key, value, json, stamp, expires, key_bytes, value_bytes, reason, digest';
+
+const archiveOld = (table: string, reason: string): string => `insert into ${table} (${COLUMNS})
+  values (old.site, old.key, old.value, parsed, old.stamp, old.expires, old.key_bytes, old.value_bytes, ${reason},
+    sha256(convert_to(old.stamp || ' ' || coalesce(old.value, ''), 'UTF8') || coalesce(old.value_bytes, '')))
+  on conflict (site, key, digest) do nothing`;
+
+/** Set during an erasure, which must succeed even if the archive refuses the value. */
+const IS_ERASING = 'barista.is_erasing';
+
 /**
  * Triggers also cover sweeps, retries and the workers of earlier revisions. A site sends only the latest state of a key, so
  * a delete and a later write may arrive as one update. Replaced values are therefore archived too. So is a rejected value,
  * unless a retry has stored it.
+ *
+ * If the archive refuses a current value, the change fails and is set aside, and the value stays. A rejected value cannot
+ * stay, because the change that is set aside next takes its place.
  */
 const TRIGGERS = `
 create or replace function hub.archive_row() returns trigger language plpgsql security definer
 set search_path = pg_catalog, pg_temp as $$
 declare prefixes text[]; exact bytea; parsed jsonb; why text := 'rejected';
 begin
+  if current_setting('${IS_ERASING}', true) = 'on' then return null; end if;
   select archive into prefixes from hub.sites where site = old.site;
   if prefixes is null then
     if tg_op = 'DELETE' or tg_nargs > 0 or old.expires is null or old.expires > now() then return null; end if;
@@ -50,10 +85,17 @@ begin
   elsif old.kind = 'json' then parsed := old.value::jsonb;
   end if;
 
-  insert into hub.archive (site, key, value, json, stamp, expires, key_bytes, value_bytes, reason, digest)
-  values (old.site, old.key, old.value, parsed, old.stamp, old.expires, old.key_bytes, old.value_bytes, why,
-    sha256(convert_to(old.stamp || ' ' || coalesce(old.value, ''), 'UTF8') || coalesce(old.value_bytes, '')))
-  on conflict (site, key, digest) do nothing;
+  if tg_nargs = 0 then
+    ${archiveOld('hub.archive', 'why')};
+  else
+    begin
+      set constraints all immediate;
+      ${archiveOld('hub.archive', 'why')};
+    exception when others then
+      if sqlstate ~ '${SERVER_TROUBLE}' then raise; end if;
+      ${archiveOld('hub.unarchived', 'left(sqlerrm, 500)')};
+    end;
+  end if;
   return null;
 end $$;
 drop trigger if exists barista_archive_deleted on hub.values;
@@ -69,33 +111,84 @@ create trigger barista_archive_rejected after update on hub.states for each row
     and (new.value, new.value_bytes) is distinct from (old.value, old.value_bytes))
   execute function hub.archive_row('rejected');`;
 
-/** The lock on the site's row keeps a page from archiving the value meanwhile. The archive goes last, after the triggers. */
+/** The lock on the site's row keeps a page from archiving the value meanwhile. */
 const ERASE_KEY = `
-create or replace function hub.erase_key(of_site text, of_key text, out removed integer, out is_at_site boolean)
-language plpgsql as $$
-declare stored hub.values; other hub.states; site_copy integer; ends timestamptz;
+create or replace function hub.erase_key(
+  of_site text, of_key text, kept_stamp text, kept_state bytea, out removed integer, out is_at_site boolean
+) language plpgsql as $$
+declare stored hub.values; other hub.states; site_copy integer; ends timestamptz; last_stamp text; is_kept boolean;
 begin
   select copy into site_copy from hub.sites where site = of_site for no key update;
   select * into other from hub.states where site = of_site and key = of_key;
-  select count(*) into removed from hub.archive where site = of_site and key = of_key;
+  perform set_config('${IS_ERASING}', 'on', true);
   delete from hub.values where site = of_site and key = of_key returning * into stored;
-  delete from hub.archive where site = of_site and key = of_key;
+  perform set_config('${IS_ERASING}', '', true);
+  with archived as (delete from hub.archive where site = of_site and key = of_key returning true),
+    refused as (delete from hub.unarchived where site = of_site and key = of_key returning true)
+  select count(*) into removed from (table archived union all table refused) as versions;
   removed := removed + num_nonnulls(stored.key, other.value, other.value_bytes);
 
   if stored.key is null or other.is_rejected then
     ends := other.expires;
+    last_stamp := other.stamp;
     is_at_site := coalesce(other.kind in ('value', 'json', 'erased'), false);
   else
     ends := stored.expires;
+    last_stamp := stored.stamp;
     is_at_site := true;
   end if;
   is_at_site := is_at_site and (ends is null or ends > now());
   if stored.key is null and other.key is null then return; end if;
 
+  is_kept := not is_at_site and last_stamp = kept_stamp;
   delete from hub.states where site = of_site and key = of_key;
-  insert into hub.states (site, key, key_bytes, kind, expires, copy, changed)
+  insert into hub.states (site, key, key_bytes, kind, expires, stamp, state, copy, changed)
   values (of_site, of_key, coalesce(stored.key_bytes, other.key_bytes),
-    case when is_at_site then 'erased' else 'deleted' end, case when is_at_site then ends end, site_copy, ${CHANGE});
+    case when is_at_site then 'erased' else 'deleted' end, case when is_at_site then ends end,
+    case when is_kept then kept_stamp else '' end, case when is_kept then kept_state end, site_copy, ${CHANGE});
+end $$;
+create or replace function hub.erase_key(of_site text, of_key text, out removed integer, out is_at_site boolean)
+language sql as 'select * from hub.erase_key($1, $2, null, null)';`;
+
+/** Returns the last digest that it has tried, in hexadecimal. */
+const RETRY_ARCHIVE = `
+create or replace function hub.retry_archive(of_site text, after text) returns text language plpgsql as $$
+declare one hub.unarchived; last text;
+begin
+  set constraints all immediate;
+  perform from hub.sites where site = of_site for no key update;
+  for one in select * from hub.unarchived where site = of_site and digest > decode(after, 'hex')
+    order by digest fetch first ${SWEEP_ROWS_MAX} rows with ties
+  loop
+    begin
+      insert into hub.archive (${COLUMNS}, archived_at)
+      values (one.site, one.key, one.value, one.json, one.stamp, one.expires, one.key_bytes, one.value_bytes, 'rejected',
+        one.digest, one.archived_at)
+      on conflict (site, key, digest) do nothing;
+      delete from hub.unarchived where (site, key, digest) = (one.site, one.key, one.digest);
+    exception when others then
+      if sqlstate ~ '${SERVER_TROUBLE}' then raise; end if;
+    end;
+    last := encode(one.digest, 'hex');
+  end loop;
+  return last;
 end $$;`;
 
-export const ARCHIVE = [TABLE, TRIGGERS, ERASE_KEY].join('\n');
+/** Deletes the next obsolete values one by one, and sets aside the deletes that fail. They then belong to the new copy. */
+const SWEEP_EACH = `
+create or replace function hub.sweep_each(of_site text, after text) returns void language plpgsql as $$
+declare one hub.states;
+begin
+  ${BEFORE_SINGLE_ROWS};
+  select site, 'deleted', '', copy into one.site, one.kind, one.stamp, one.copy
+  from hub.sites where site = of_site and is_whole for no key update;
+  for one.key, one.key_bytes in
+    select key, key_bytes
+    from (select * from hub.values where site = of_site and key > after order by key limit ${SWEEP_ROWS_MAX}) as next
+    where copy < one.copy and (expires is null or expires > now()) and not ${isSetAside('next', 'one.copy')}
+  loop
+    perform hub.store_row(one);
+  end loop;
+end $$;`;
+
+export const ARCHIVE = [TABLE, UNARCHIVED, TRIGGERS, ERASE_KEY, RETRY_ARCHIVE, SWEEP_EACH].join('\n');

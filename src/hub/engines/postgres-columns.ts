@@ -19,8 +19,12 @@ export const BYTEA = 17;
 export function keyColumnOf(key: string): string {
   const isShort = key.length * 3 <= KEY_BYTES_MAX || Buffer.byteLength(key) <= KEY_BYTES_MAX;
   if (isShort && !key.includes('\0') && !key.includes(ABBREVIATED)) return key;
-  const kept = [...key].slice(0, KEPT_CHARACTERS).join('').replaceAll('\0', '\ufffd');
-  return kept + ABBREVIATED + createHash('sha256').update(key).digest('hex');
+  return prefixColumnOf(key) + ABBREVIATED + createHash('sha256').update(key).digest('hex');
+}
+
+/** The beginning of the column `key` for all keys with this prefix. */
+export function prefixColumnOf(prefix: string): string {
+  return [...prefix].slice(0, KEPT_CHARACTERS).join('').replaceAll('\0', '\ufffd');
 }
 
 type Element = string | Uint8Array | null;

@@ -12,6 +12,12 @@ export const CHANGE = 'pg_current_xact_id()::text::bigint';
 /** The SQLSTATEs of a server that is unreachable, read-only, out of resources or shutting down. */
 export const SERVER_TROUBLE = '^(?:08|25|53|57P|58|XX)';
 
+/** True for a value whose change in this copy was set aside. A sweep leaves it to `barista hub retry`. */
+export const isSetAside = (value: string, copy: string): string => `exists (
+  select from hub.states as aside
+  where aside.site = ${value}.site and aside.key = ${value}.key and aside.is_rejected and aside.copy = ${copy}
+)`;
+
 /** Every statement looks up keys in an index, however small the tables were when it was planned. So plan it once. */
 const SETTINGS = `language plpgsql set plan_cache_mode = force_generic_plan set enable_seqscan = off
   set enable_mergejoin = off set jit = off set lock_timeout = ${LOCK_MS_MAX}`;
@@ -144,7 +150,7 @@ end $$;`;
  * If head office has locked the table, the page fails here, before every row is set aside for that lock. A deferred
  * constraint must fail at its row: at the commit it would fail the whole page, each time that the site sends it.
  */
-const BEFORE_SINGLE_ROWS = 'lock table hub.values in row exclusive mode; set constraints all immediate';
+export const BEFORE_SINGLE_ROWS = 'lock table hub.values in row exclusive mode; set constraints all immediate';
 
 const COMMIT_PAGE = `
 create or replace function hub.commit_page(${PAGE_TYPES}) returns text[] ${SETTINGS} as $$

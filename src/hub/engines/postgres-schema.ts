@@ -142,9 +142,11 @@ drop trigger if exists barista_truncated on hub.values;
 create trigger barista_truncated after truncate on hub.values execute function hub.note_truncate();
 `;
 
-const THIRD_REVISION = `
+/** The third revision has added the archive. The fourth replaces its functions. */
+const FOURTH_REVISION = `
+alter table hub.sites add column if not exists revocations text;
 ${ARCHIVE}
-${grantsOn('hub.archive')}
+${grantsOn('hub.unarchived')}
 insert into hub.schema_revision values (${SCHEMA_REVISION}) on conflict do nothing;
 `;
 
@@ -152,4 +154,5 @@ insert into hub.schema_revision values (${SCHEMA_REVISION}) on conflict do nothi
 export const schemaAfter = (revision: number): string => `
 select pg_advisory_xact_lock(hashtext('barista hub init'));
 ${revision < 2 ? FIRST_REVISION + SECOND_REVISION : ''}
-${THIRD_REVISION}`;
+${FOURTH_REVISION}
+${revision < 3 ? grantsOn('hub.archive') : ''}`;

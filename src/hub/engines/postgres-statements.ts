@@ -1,5 +1,5 @@
 import { PAGE_BYTES_MAX, PAGE_ROWS_MAX, SWEEP_ROWS_MAX, UNKNOWN_SITES_MAX } from '../limits.js';
-import { CHANGE } from './postgres-functions.js';
+import { CHANGE, isSetAside } from './postgres-functions.js';
 
 /** A gap in the numbers of a feed is remembered for a year. */
 const GAP_KEPT_US = 365 * 86_400_000_000;
@@ -9,7 +9,7 @@ const milliseconds = (column: string): string => `round(extract(epoch from ${col
 const CREDENTIALS = `site as name, token_hash as "tokenHash", authority,
   coalesce(${milliseconds('registered_at')}, 0) as "registeredAt"`;
 export const SITE = `${CREDENTIALS}, coalesce(cluster, site) as cluster, renamed_from as "renamedFrom", feeds,
-  prefixes::json, report::json,
+  prefixes::json, report::json, archive as archived, revocations::json,
   json_build_object('page', page, 'cursor', cursor, 'copy', copy, 'isWhole', is_whole) as position,
   ${milliseconds('contact_at')} as "contactAt", ${milliseconds('caught_up_at')} as "caughtUpAt"`;
 const CONTACT = `site, report::json, ${milliseconds('first_at')} as "firstAt", ${milliseconds('contact_at')} as "contactAt",
@@ -46,6 +46,25 @@ const SOME_VALUES = `site = $1 and key = any(array(select key from hub.values wh
 const RECORD_MOVED = `insert into hub.states (site, key, key_bytes, kind, changed)
   select $1, key, key_bytes, 'deleted', ${CHANGE} from moved
   on conflict (site, key) do update set changed = excluded.changed, changed_at = now() returning true`;
+
+/** Moves some rows of the site $1 to the site $2, or deletes them if that is null. */
+const moveArchived = (table: string): string => `with moved as (
+    delete from ${table} where site = $1
+      and (key, digest) in (select key, digest from ${table} where site = $1 limit ${SWEEP_ROWS_MAX}) returning *
+  ), copied as (
+    insert into ${table} (site, ${ARCHIVED}) select $2, ${ARCHIVED} from moved where $2::text is not null
+    on conflict (site, key, digest) do nothing
+  ) select from moved`;
+
+/** The next keys of the site $1 after $2 that begin with $3, each with the number of its values in one table. */
+const countsIn = (table: string, count = 'count(*)'): string => `(
+  select key, (array_agg(key_bytes))[1] as key_bytes, ${count} as count from ${table}
+  where site = $1 and key > $2 and key >= $3 and key < $3 || repeat(chr(1114111), 500) group by key order by key limit ${PAGE_ROWS_MAX}
+)`;
+/** The state or the reason of a delete may quote values too. */
+const ERASABLE_STATES = `(
+  select * from hub.states where kind <> 'deleted' or state is not null or reason is not null
+) as states`;
 
 /** Each is one statement. All data are parameters. */
 export const STATEMENTS = {
@@ -99,14 +118,15 @@ export const STATEMENTS = {
       update hub.values set site = $2, changed = ${CHANGE}, changed_at = now() where ${SOME_VALUES} returning key, key_bytes
     ) ${RECORD_MOVED}`,
   removeValues: `with moved as (delete from hub.values where ${SOME_VALUES} returning key, key_bytes) ${RECORD_MOVED}`,
-  moveArchive: `with moved as (
-      delete from hub.archive where site = $1
-        and (key, digest) in (select key, digest from hub.archive where site = $1 limit ${SWEEP_ROWS_MAX}) returning *
-    ), copied as (
-      insert into hub.archive (site, ${ARCHIVED}) select $2, ${ARCHIVED} from moved where $2::text is not null
-      on conflict (site, key, digest) do nothing
-    ) select from moved`,
-  erase: 'select removed as count, is_at_site as "isAtSite" from hub.erase_key($1, $2)',
+  moveArchive: moveArchived('hub.archive'),
+  moveUnarchived: moveArchived('hub.unarchived'),
+  erase: 'select removed as count, is_at_site as "isAtSite" from hub.erase_key($1, $2, $3, $4)',
+  keysUnder: `select key, (array_agg(key_bytes))[1] as key_bytes, sum(count)::integer as count from (
+      ${['hub.values', 'hub.archive', 'hub.unarchived'].map((table) => countsIn(table)).join(' union all ')}
+      union all ${countsIn(ERASABLE_STATES, "count(*) filter (where kind in ('value', 'json'))")}
+    ) as counts group by key order by key limit ${PAGE_ROWS_MAX}`,
+  retryArchive: 'select hub.retry_archive($1, $2) as last',
+  saveRevocations: 'update hub.sites set revocations = $2 where site = $1',
   endRename: `with contacts as (delete from hub.replicas where site = $1)
     update hub.sites set renamed_from = null where site = $2`,
   removeSite: 'with contacts as (delete from hub.replicas where site = $1) delete from hub.sites where site = $1',
@@ -118,7 +138,10 @@ export const STATEMENTS = {
       where site = $1 and exists (select from gone) and strpos(report, '"replica":' || to_json($2::text)::text) > 0
     ) select from gone`,
   rejections: `select distinct on (site) site, count(*) over (partition by site)::integer as count, key, key_bytes, reason
-    from hub.states where reason is not null order by site, is_rejected desc, key`,
+    from (
+      select site, key, key_bytes, reason, is_rejected from hub.states where reason is not null
+      union all select site, key, key_bytes, reason, true from hub.unarchived
+    ) as aside order by site, is_rejected desc, key`,
   lockedSites:
     'select site from (select distinct site from hub.states where is_locked) as locked order by random() limit 4',
   // Until the new copy is whole, a row of an earlier copy may be one that the site has yet to send again. Expired rows
@@ -126,12 +149,14 @@ export const STATEMENTS = {
   sweep: `with next as (select max(key) as last from (${nextKeys(SWEEP_ROWS_MAX)}) as keys),
     current as (select copy from hub.sites where site = $1 and is_whole),
     deleted as (
-      delete from hub.values where site = $1 and key > $2 and key <= (select last from next)
+      delete from hub.values as old where site = $1 and key > $2 and key <= (select last from next)
         and copy < (select copy from current) and (expires is null or expires > now())
+        and not ${isSetAside('old', '(select copy from current)')}
     ), emptied as (
       update hub.states set ${EMPTIED} where site = $1 and key > $2 and key <= (select last from next)
         and copy between 0 and (select copy - 1 from current)
     ) select last from next`,
+  sweepEach: 'select hub.sweep_each($1, $2)',
   get: `select ${ROW} from hub.values where site = $1 and key = $2`,
   rows: paged(`select ${ROW} from hub.values where site = $1 and key > $2`, 'key', VALUE_SIZE),
   states: paged(`select latest.* from (${nextKeys(PAGE_ROWS_MAX)}) as wanted, ${LATEST}`, 'key', STATE_SIZE),

@@ -13,14 +13,16 @@ import {
   type Page,
   type Rejections,
   type Report,
+  type Revocations,
   type Row,
   reporterOf,
   SCHEMA_REVISION,
   type Site,
+  type Tombstone,
 } from '../engine.js';
 import { PAGE_ROWS_MAX } from '../limits.js';
 import { CommitQueue, type SitePage } from './commit-queue.js';
-import { arrayOf, BYTEA, keyArraysOf, keyColumnOf, pageArraysOf, TEXT } from './postgres-columns.js';
+import { arrayOf, BYTEA, keyArraysOf, keyColumnOf, pageArraysOf, prefixColumnOf, TEXT } from './postgres-columns.js';
 import { PAGE_PARAMETERS, parameters, SERVER_TROUBLE } from './postgres-functions.js';
 import { PostgresPool } from './postgres-pool.js';
 import { schemaAfter } from './postgres-schema.js';
@@ -49,7 +51,7 @@ export class PostgresEngine implements Engine {
   readonly #commits = new CommitQueue({
     commitAll: (pages) => this.#commitAll(pages),
     commitEach: (page) => this.#commitEach(page),
-    isOfOnePage: (error) => error instanceof pg.DatabaseError && !new RegExp(SERVER_TROUBLE).test(error.code ?? ''),
+    isOfOnePage: isRefusal,
   });
 
   /** Throws ERR_OPTION if the URL is invalid. */
@@ -94,6 +96,10 @@ export class PostgresEngine implements Engine {
     await this.#query('register', site, feeds, tokenHash, authority, sent, newPageId(), archive ?? null);
   }
 
+  async saveRevocations(site: string, revocations: Revocations): Promise<void> {
+    await this.#query('saveRevocations', site, JSON.stringify(revocations));
+  }
+
   async site(site: string): Promise<Site | null> {
     return (await this.#pool.call<Site>(`select ${SITE} from hub.site_named($1)`, [site]))[0] ?? null;
   }
@@ -128,6 +134,7 @@ export class PostgresEngine implements Engine {
     if (moved.length > 0) return true;
     // The archive is last, because removing the values adds to it.
     if ((await this.#query('moveArchive', from, to)).length > 0) return true;
+    if ((await this.#query('moveUnarchived', from, to)).length > 0) return true;
     await (to === null ? this.#query('removeSite', from) : this.#query('endRename', from, to));
     return false;
   }
@@ -162,17 +169,35 @@ export class PostgresEngine implements Engine {
     return this.#retry(site, after, false, PAGE_ROWS_MAX);
   }
 
+  async retryArchive(site: string, after: string): Promise<string | null> {
+    return (await this.#query<{ last: string | null }>('retryArchive', site, after))[0]?.last ?? null;
+  }
+
   async retryLocked(): Promise<void> {
     for (const { site } of await this.#query<{ site: string }>('lockedSites'))
       await this.#retry(site, '', true, LOCKED_ROWS_MAX);
   }
 
   async sweep(site: string, after: string): Promise<string | null> {
-    return (await this.#query<{ last: string | null }>('sweep', site, after))[0]?.last ?? null;
+    const sweep = (): Promise<readonly { last: string | null }[]> => this.#query('sweep', site, after);
+    const [swept] = await sweep().catch(async (thrown) => {
+      if (!isRefusal(thrown)) throw thrown;
+      await this.#query('sweepEach', site, after);
+      return sweep();
+    });
+    return swept?.last ?? null;
   }
 
-  async erase(site: string, key: string): Promise<Erased> {
-    return (await this.#query<Erased>('erase', site, keyColumnOf(key)))[0] as Erased;
+  async erase(site: string, key: string, tombstone?: Tombstone): Promise<Erased> {
+    const kept = [tombstone?.stamp ?? null, tombstone === undefined ? null : Buffer.from(tombstone.state)];
+    return (await this.#query<Erased>('erase', site, keyColumnOf(key), ...kept))[0] as Erased;
+  }
+
+  async keysUnder(site: string, prefix: string, after: string): ReturnType<Engine['keysUnder']> {
+    const stored = await this.#query<StoredEntry & { count: number }>('keysUnder', site, after, prefixColumnOf(prefix));
+    const keys = stored.map(({ key, key_bytes, count }) => ({ key: key_bytes?.toString() ?? key, count }));
+    const next = stored.length < PAGE_ROWS_MAX ? null : (stored.at(-1) as StoredEntry).key;
+    return { keys: keys.filter(({ key }) => key.startsWith(prefix)), next };
   }
 
   async get(site: string, key: string): Promise<Row | null> {
@@ -239,6 +264,11 @@ export class PostgresEngine implements Engine {
   #query<Result>(name: keyof typeof STATEMENTS, ...values: unknown[]): Promise<readonly Result[]> {
     return this.#pool.query<Result>(STATEMENTS[name], values);
   }
+}
+
+/** True for an error that a row may have caused. */
+function isRefusal(error: unknown): boolean {
+  return error instanceof pg.DatabaseError && !new RegExp(SERVER_TROUBLE).test(error.code ?? '');
 }
 
 function entryOf({ key, key_bytes, value, value_bytes }: StoredEntry): Entry {

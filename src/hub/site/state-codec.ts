@@ -8,7 +8,8 @@ import { decodeWrites, encodeWrites, NO_REFERENCE } from '../../kv/core/keys/wri
 import { nameStamp, type Write } from '../../kv/core/model/write.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
-import type { Row } from '../engine.js';
+import { DELETE, kvOperationCodec } from '../../kv/machine/kv-codec.js';
+import type { Row, Tombstone } from '../engine.js';
 import { guessed, withoutSkip } from './editions/rows.js';
 import type { SiteHistory } from './history.js';
 
@@ -27,13 +28,24 @@ export function isPlain({ summary }: State): boolean {
 export function rowOf(state: State, core: Core, { renames }: SiteHistory): Row {
   const { key } = state;
   const { value = null, expires } = startOf(state, core.rules);
-  const writer = new ByteWriter();
-  writer.time(latestTimeOf(state));
-  writer.word(checksumOf(state));
-  writer.number(renames.length);
-  writer.raw(encodeWrites([state], core.rules.machine.bytes, { key, body: value ?? NO_REFERENCE.body }));
   const at = expires === null ? null : core.exchange.utcOf(expires);
-  return { key, value, stamp: nameStamp(state), expires: at, state: writer.take().slice() };
+  return { key, value, stamp: nameStamp(state), expires: at, state: encoded(state, value, renames.length) };
+}
+
+/**
+ * Reduces a row to a delete with the stamp of its last write. Its state may have earlier values, but a replica that is
+ * restored from a backup needs that stamp to delete the key again. Undefined if the row has no valid state.
+ */
+export function tombstoneOf(row: Row): Tombstone | undefined {
+  try {
+    const [state, era = 0] = row.state === undefined ? [] : decoded(row);
+    if (state === undefined) return undefined;
+    const deleted = { ...state, operation: DELETE, summary: undefined, valueDropped: undefined };
+    return { stamp: row.stamp, state: encoded(deleted, null, era) };
+  } catch (thrown) {
+    if (thrown instanceof RangeError) return undefined;
+    throw thrown;
+  }
 }
 
 /**
@@ -43,7 +55,7 @@ export function rowOf(state: State, core: Core, { renames }: SiteHistory): Row {
 export function stateOf(row: Row, core: Core, history: SiteHistory, isComputed: boolean): State | null {
   const { rules } = core;
   try {
-    const [state, era] = row.state === undefined ? [guessed(row, core, history, isComputed), 0] : decoded(row, core);
+    const [state, era] = row.state === undefined ? [guessed(row, core, history, isComputed), 0] : decoded(row);
     if (state?.key !== row.key || !core.exchange.isSound(state)) return null;
     // A row keeps the names under which it was written, so the renames since then still apply to it.
     let renamed = withoutSkip(state, row, core);
@@ -72,7 +84,16 @@ function checksumOf(state: State): number {
   return hashText(`${[...names].sort()} ${isInexact}`) % 2 ** 32;
 }
 
-function decoded({ key, value, state }: Row, { rules }: Core): readonly [State | undefined, era: number] {
+function encoded(state: State, value: Uint8Array | null, era: number): Uint8Array {
+  const writer = new ByteWriter();
+  writer.time(latestTimeOf(state));
+  writer.word(checksumOf(state));
+  writer.number(era);
+  writer.raw(encodeWrites([state], kvOperationCodec, { key: state.key, body: value ?? NO_REFERENCE.body }));
+  return writer.take().slice();
+}
+
+function decoded({ key, value, state }: Row): readonly [State | undefined, era: number] {
   // The copies keep the replica from retaining the whole message.
   const bytes = new Uint8Array(state as Uint8Array);
   const reader = new ByteReader(bytes);
@@ -80,5 +101,5 @@ function decoded({ key, value, state }: Row, { rules }: Core): readonly [State |
   reader.word();
   const era = reader.number();
   const rest = bytes.subarray(bytes.length - reader.remaining);
-  return [decodeWrites(rest, rules.machine.bytes, { key, body: value ?? NO_REFERENCE.body })[0], era];
+  return [decodeWrites(rest, kvOperationCodec, { key, body: value ?? NO_REFERENCE.body })[0], era];
 }

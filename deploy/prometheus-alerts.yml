@@ -260,7 +260,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          action: Replace the file with a renewed certificate. The server reloads it automatically.
+          action: Replace the file with a renewed certificate. A server reloads it automatically, and a hub's worker on SIGHUP.
 
       - alert: BaristaOpen
         expr: barista_open == 1

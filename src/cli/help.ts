@@ -86,7 +86,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'repair',
     'repair-clock',
   ],
-  'Connect many clusters:': ['hub'],
+  'Connect many clusters:': ['hub', 'drop'],
   'Control access:': ['certs', 'user', 'limit'],
   'Test and simulate:': ['master', 'test', 'playground', 'sim', 'check'],
   'Compatibility with other systems:': ['metadr', 'metadr-server', 'resqlite'],

@@ -40,6 +40,12 @@ export const REPLICAS_PER_SITE_MAX = 64;
 export const UNKNOWN_SITES_MAX = 100;
 export const UNKNOWN_SITE_NOTED_MS = 60_000;
 
+/** The size of the records about a site's revoked replicas. Beyond it, the hub drops the oldest. */
+export const REVOCATION_BYTES_MAX = 512 * KIB;
+
+/** The number of values about which a site asks at once before it drops them. It fits into one batch of checks. */
+export const HELD_KEYS_MAX = 128;
+
 /** The length of the problem that a site reports. */
 export const PROBLEM_LENGTH_MAX = 1_000;
 

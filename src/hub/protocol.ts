@@ -1,11 +1,13 @@
+import { createHash } from 'node:crypto';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { ByteReader, ByteWriter } from '../base/byte-codec.js';
 import { checkId, checkKey, checkValue, hasControlCharacter } from '../base/checks.js';
 import { BaristaError, type ErrorCode, isErrorCode, messageOf } from '../base/errors.js';
 import { ORIGINS_MAX } from '../base/limits.js';
-import type { Position, Report, Row } from './engine.js';
+import type { Position, Report, Revocations, Row } from './engine.js';
 import {
   FEEDS_PER_SITE_MAX,
+  HELD_KEYS_MAX,
   MESSAGE_BYTES_MAX,
   MESSAGE_ROWS_MAX,
   PAGE_BYTES_MAX,
@@ -23,6 +25,8 @@ export const SUBPROTOCOL = 'barista-hub.2';
 export const FIRST_SUBPROTOCOL = 'barista-hub.1';
 /** The request header with the name of the site's cluster, percent-encoded. */
 export const SITE_HEADER = 'barista-site';
+/** The request header with the replica's certificate, in base64. It proves nothing, but shows a revoked key behind a proxy. */
+export const CERTIFICATE_HEADER = 'barista-certificate';
 
 export type Request =
   /** Asks for the site's position and feeds. A report also counts as a contact. */
@@ -32,6 +36,10 @@ export type Request =
   | { readonly call: 'sweep'; readonly after: string }
   /** Asks for the stored rows with the keys of the message's rows. */
   | { readonly call: 'fetch'; readonly bytesMax: number }
+  /** Asks whether the hub has these values, and would archive them. Each of the message's rows has a value's digest. */
+  | { readonly call: 'holds' }
+  /** Adds the site's records about revoked replicas. `held` covers the writes that the caller has accepted. */
+  | { readonly call: 'revocations'; readonly records: readonly string[]; readonly held: NonNullable<Report['seen']> }
   /** Asks for the next stored rows that have a write after the accept time `since`. */
   | { readonly call: 'scan'; readonly after: string; readonly since: number; readonly bytesMax: number }
   | {
@@ -60,7 +68,12 @@ export interface Replies {
     readonly peers?: readonly Peer[];
     /** The entries whose writes a replica of release 0.2.0 has sent. That release sends no markers. */
     readonly applied?: Report['applied'];
+    /** The `digestOfRevocations`. Absent if the worker does not know the call `revocations`. */
+    readonly revocations?: string;
   };
+  /** For each row of the call, whether the hub has its value. */
+  readonly holds: { readonly held: readonly boolean[] };
+  readonly revocations: Revocations;
   readonly commit: { readonly isCommitted: boolean };
   readonly sweep: { readonly next: string | null };
   /** The number of leading keys that the message's rows answer. */
@@ -179,7 +192,14 @@ export function requestOf({ head, rows }: Message<unknown>): Request {
   if (call === 'state') return { call, report: report === null ? null : reportOf(report), wantsPeers: !!wantsPeers };
   if (call === 'sweep' && isAfterKey) return { call, after };
   if (call === 'scan' && isAfterKey && isCount(since)) return { call, after, since, bytesMax };
-  if (call === 'fetch' && rows.length > 0 && rows.every(({ key }) => checkKey(key) === null)) return { call, bytesMax };
+  const hasKeys = (): boolean => rows.length > 0 && rows.every(({ key }) => checkKey(key) === null);
+  if (call === 'fetch' && hasKeys()) return { call, bytesMax };
+  if (call === 'holds' && hasKeys() && rows.length <= HELD_KEYS_MAX) return { call };
+  if (call === 'revocations') {
+    const { records, held } = fieldsOf(head);
+    if (isListOf(records, (text) => typeof text === 'string') && isListOf(held, isVectorEntry))
+      return { call, records, held };
+  }
   if (call === 'feed' && isId(feed) && isCount(after)) {
     if (feeds === undefined) return { call, feed, after, bytesMax };
     const isList = Array.isArray(feeds) && feeds.length <= FEEDS_PER_SITE_MAX && feeds.every(isId);
@@ -195,6 +215,19 @@ export function requestOf({ head, rows }: Message<unknown>): Request {
   }
   if (new Set(rows.map(({ key }) => key)).size < rows.length) throw malformed('a page has a key twice');
   return { call, follows, position: positionOf(position), report: reportOf(report) };
+}
+
+export function digestOfValue(value: Uint8Array): Uint8Array {
+  return createHash('sha256').update(value).digest();
+}
+
+/** Empty if there are none. */
+export function digestOfRevocations(revocations: Revocations | null | undefined): string {
+  if (revocations == null) return '';
+  return createHash('sha256')
+    .update(JSON.stringify([revocations.records, revocations.barred]))
+    .digest('base64url')
+    .slice(0, 16);
 }
 
 export function failureOf({ code, message, advice }: BaristaError): Failure {
@@ -242,15 +275,17 @@ function reportOf(report: unknown): Report {
     throw malformed('invalid report');
   const own = { ...required, origin, isSending: isSending === true, lagMs };
   if (seen === undefined) return own;
-  const isEntry = (pair: unknown): boolean =>
-    Array.isArray(pair) && pair.length === 2 && isOrigin(pair[0]) && isCount(pair[1]);
-  if (isListOf(seen, isEntry) && isListOf(members, isOrigin))
+  if (isListOf(seen, isVectorEntry) && isListOf(members, isOrigin))
     return { ...own, seen, members, ...(isId(caughtUpWith) && { caughtUpWith }) };
   throw malformed('invalid report');
 }
 
 function isListOf(list: unknown, isItem: (item: unknown) => boolean): list is never[] {
   return Array.isArray(list) && list.length <= ORIGINS_MAX && list.every(isItem);
+}
+
+function isVectorEntry(pair: unknown): boolean {
+  return Array.isArray(pair) && pair.length === 2 && isOrigin(pair[0]) && isCount(pair[1]);
 }
 
 function isOrigin(text: unknown): text is string {

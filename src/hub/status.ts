@@ -68,7 +68,8 @@ function statusOf(
   rejections: Rejections | undefined,
 ): SiteStatus {
   const { name, feeds, tokenHash, authority, prefixes } = site;
-  const all = withLastPage(site, contacts);
+  const barred = new Set(site.revocations?.barred.map(([origin]) => origin));
+  const all = withLastPage(site, contacts).filter(({ report }) => !barred.has(reporterOf(report)));
   const lines = all.filter((line) => !all.some((other) => hasEnded(line, other)));
   const [latest] = lines.toSorted((a, b) => b.contactAt - a.contactAt);
   const isPresent = ({ contactAt }: Contact): boolean => contactAt + PRESENT_MS >= (latest?.contactAt ?? 0);

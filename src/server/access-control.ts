@@ -8,7 +8,7 @@ import { noticesIn } from '../client/status-notices.js';
 import { type GroupCallName, type GroupService, NO_GROUP } from '../group/host/calls.js';
 import type { Access } from '../group/postgres/proxy/tls-acceptor.js';
 import { type Answering, CALL_NAMES, withAnswers } from '../kv/core/messages/calls.js';
-import type { Trust } from '../kv/core/restricted/trust.js';
+import type { SignedRecords, Trust } from '../kv/core/restricted/trust.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { SecureDialer } from '../net/secure-dialer.js';
 import { systemTimers } from '../net/system.js';
@@ -142,6 +142,11 @@ export class AccessControl {
     if (own === null || latest === undefined || isSameKey(latest, own)) return null;
     if (Date.parse(latest.validFrom) <= Date.parse(own.validFrom)) return null;
     return `the CA has certified another key for replica ${printable(this.#permissions.self)}, so renewals do not apply to this machine. Start it with the newest invitation or certificate for that ID`;
+  }
+
+  /** The records that a trusted CA has signed. */
+  get signedRecords(): SignedRecords<KvOperation> {
+    return this.#permissions.records;
   }
 
   /** Returns the trust policy for a newly opened core. The storage may have rolled back to its durable state. */

@@ -1,4 +1,5 @@
 /// <reference lib="esnext.disposable" preserve="true" />
+
 import { resolve } from 'node:path';
 import { type Address, parseAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
@@ -25,6 +26,7 @@ import type { ClockKind } from '../kv/core/time/clock.js';
 import { Procedures } from '../kv/machine/procedures.js';
 import { TLS_OPTIONS, type TlsOptions } from '../net/tls/options.js';
 import type { ReplicaOptions } from './assembly/options.js';
+import type { DropOptions, Dropped } from './drop-archived.js';
 import type { Invitation } from './invitation/file.js';
 import { ReplicaSource } from './query-source.js';
 import { type RunningReplica, startReplica } from './replica.js';
@@ -211,6 +213,11 @@ export interface EmbeddedReplica extends LocalSessions, Bundles, AsyncDisposable
    * itself. A missing link is not an error.
    */
   unlink(id: string): Promise<void>;
+  /**
+   * Deletes the keys of a range whose present values the hub has and archives, like `barista drop`. Requires `hub`.
+   * Rejects if the hub is unreachable, or with ERR_HUB if it does not archive a key. It is safe to call it again.
+   */
+  dropArchived(options: DropOptions): Promise<Dropped>;
   /** Returns the replica's identity, replication progress and links. */
   status(): Promise<Status>;
   /**
@@ -331,6 +338,8 @@ export async function embed(
 class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
   readonly #replica: RunningReplica;
   readonly procedures: ProcedureRegistry;
+  /** The connections of the drops in flight. */
+  readonly #hubLinks = new Set<{ close(): void }>();
   #closed: Promise<void> | null = null;
 
   constructor({ replica, queries }: Started, cluster: string, procedures: ProcedureRegistry) {
@@ -379,12 +388,28 @@ class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
     return this.route.ask<void>((_connection, _ms, done) => change(done), { what, deadline, isWrite: true });
   }
 
+  async dropArchived(options: DropOptions): Promise<Dropped> {
+    checkOptions<DropOptions>(options, { prefix: true, before: true, dryRun: true }, 'dropArchived');
+    const { checkRange, dropArchived } = await import('./drop-archived.js');
+    checkRange(options);
+    const hub = this.#replica.openHubLink?.();
+    if (hub === undefined) throw new BaristaError('ERR_OPTION', 'dropArchived requires the option hub');
+    this.#hubLinks.add(hub);
+    try {
+      return await dropArchived(this, hub, options);
+    } finally {
+      this.#hubLinks.delete(hub);
+      hub.close();
+    }
+  }
+
   async status(): Promise<Status> {
     if (this.#closed !== null) throw new BaristaError('ERR_CLOSED', `replica ${replicaIdOf(this.origin)} was closed`);
     return promised((done) => this.#replica.status(done));
   }
 
   close(): Promise<void> {
+    for (const hub of this.#hubLinks) hub.close();
     this.#closed ??= this.route.close().then(() => new Promise((resolve) => this.#replica.close(resolve)));
     return this.#closed;
   }

@@ -15,5 +15,6 @@ export type { TieBreak } from '../kv/core/model/write.js';
 export type { ClockKind } from '../kv/core/time/clock.js';
 export type { Clocks } from '../kv/core/time/time-of-day.js';
 export type { TlsOptions } from '../net/tls/options.js';
+export type { DropOptions, Dropped } from './drop-archived.js';
 export { type EmbeddedReplica, type JoinOptions, type OpenOptions, openReplica } from './embedded.js';
 export type * from './web/api.js';

@@ -6,6 +6,7 @@ import { succeed } from '../base/outcome.js';
 import type { RunningBaristaSql } from '../gateways/barista-sql/start.js';
 import { type GroupService, NO_GROUP } from '../group/host/calls.js';
 import type { RunningPostgres } from '../group/postgres/postgres.js';
+import type { HubCalls } from '../hub/protocol.js';
 import type { Uplink } from '../hub/site/uplink.js';
 import type { Status } from '../kv/core/messages/admin.js';
 import { type Answering, withAnswers } from '../kv/core/messages/calls.js';
@@ -48,6 +49,8 @@ export interface RunningReplica {
   readonly web: Web | null;
   /** Loads the web modules on first use. */
   openWeb(): Promise<Web>;
+  /** Opens a further connection to the hub, which the caller closes; null if there is no hub. */
+  readonly openHubLink: (() => HubCalls) | null;
   /** The connection to the hub; null if there is none. */
   readonly uplink: Uplink | null;
   origin(): Origin;
@@ -103,10 +106,14 @@ async function openParts(assembly: Assembly): Promise<RunningReplica> {
     }),
   );
   if (options.web !== undefined) await (await openWeb(assembly, store, service)).listen(options.web);
+  let openHubLink: RunningReplica['openHubLink'] = null;
   if (options.hub !== undefined) {
     const { connectToHub } = await import('../hub/site/connect.js');
-    const { uplink, link } = connectToHub(options.hub, { driver, certificates, log: options.log });
+    const { sitePermissions } = await import('./access/revocation-records.js');
+    const permissions = store.control === null ? undefined : sitePermissions(store.control);
+    const { uplink, link } = connectToHub(options.hub, { driver, certificates, permissions, log: options.log });
     opened.uplink = assembly.add(uplink);
+    openHubLink = () => link.another();
     opened.hubCertificatesEnd = () => link.certificatesEnd();
   }
   if ((certificates ?? options.web?.tls ?? options.postgres?.tls ?? options.hub) !== undefined)
@@ -114,6 +121,7 @@ async function openParts(assembly: Assembly): Promise<RunningReplica> {
   return {
     driver,
     service,
+    openHubLink,
     attachments,
     group: opened.group ?? NO_GROUP,
     listener: opened.listener ?? null,

@@ -16,6 +16,7 @@ import { isBehind, readStatus } from '../../src/hub/status.js';
 import { Worker } from '../../src/hub/worker/worker.js';
 import { CORE_LIMITS } from '../../src/kv/core/model/limits.js';
 import { Procedures } from '../../src/kv/machine/procedures.js';
+import { RECORD_RULES } from '../../src/server/access/revocation-records.js';
 import { startReplica } from '../../src/server/replica.js';
 import { allRows } from './engine-conformance.js';
 import { sql } from './postgres-server.js';
@@ -55,6 +56,7 @@ export class Chain {
       host: '127.0.0.1',
       port: 0,
       certificate: null,
+      rules: RECORD_RULES,
       log: SILENT_LOG,
       feedPollMs: 50,
     };

@@ -1,7 +1,12 @@
 import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { metricsServer } from '../../src/hub/worker/metrics.js';
 import { Registrations } from '../../src/hub/worker/registrations.js';
+import { Worker } from '../../src/hub/worker/worker.js';
+import { initFolder } from '../../src/net/tls/authority.js';
 
 const failing = () => Promise.reject(new Error('no room'));
 
@@ -22,4 +27,15 @@ test('a worker warns if its metrics lack the sites', async () => {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   expect(await (await fetch(`http://127.0.0.1:${server.address().port}/metrics`)).text()).toContain('engine_up 1');
   expect(warn).toHaveBeenCalledWith({}, expect.stringContaining('no room'));
+});
+
+test('a worker announces the end of its certificate while the database is down', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'barista-worker-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  initFolder(folder, 'hub', [{ kind: 'replica', name: 'worker' }], 10);
+  const [cert, key] = ['crt', 'key'].map((kind) => readFileSync(join(folder, `replica-worker.${kind}`), 'utf8'));
+  const warn = vi.fn();
+  const engine = new Proxy({}, { get: () => failing });
+  (await Worker.start({ engine, host: '127.0.0.1', port: 0, certificate: { cert, key }, log: { warn } })).close();
+  expect(warn).toHaveBeenCalledWith({}, expect.stringContaining('the certificate of this worker expires'));
 });

@@ -6,6 +6,7 @@ import { type ServerCertificate, Worker } from '../../hub/worker/worker.js';
 import { isLoopback } from '../../net/compression.js';
 import { listenAt } from '../../net/listen.js';
 import { loadCertificateAndKey } from '../../net/tls/credentials.js';
+import { RECORD_RULES } from '../../server/access/revocation-records.js';
 import { Hangups } from '../../server/hangups.js';
 import { openLog } from '../../server/log.js';
 import { notifyServiceManager } from '../../server/service-manager.js';
@@ -23,7 +24,7 @@ export async function serve(engine: Engine, request: HubRequest): Promise<number
     await requireSchema(engine).catch((thrown) => {
       if (!(thrown instanceof BaristaError && thrown.code === 'ERR_ENGINE')) throw thrown;
     });
-    const started = await Worker.start({ engine, host, port, certificate, log });
+    const started = await Worker.start({ engine, host, port, certificate, rules: RECORD_RULES, log });
     worker = started;
     const metrics =
       metricsPort === undefined

@@ -6,6 +6,7 @@ import { newPageId } from '../engine.js';
 import { DEFAULT_PACE } from '../limits.js';
 import { HubLink } from './link.js';
 import type { HubOptions } from './options.js';
+import type { SitePermissions } from './revocations.js';
 import { Uplink } from './uplink.js';
 import type { System } from './uplink-schedule.js';
 
@@ -24,14 +25,18 @@ export interface ReplicaParts {
   readonly driver: Driver;
   /** The replica's certificates, if any. */
   readonly certificates: CredentialFiles | null;
+  readonly permissions: SitePermissions | undefined;
   readonly log: Log;
 }
 
 /** Connects a replica to its hub, in the background. Throws ERR_OPTION if the options are invalid. */
 export function connectToHub(
   options: HubOptions,
-  { driver, certificates, log }: ReplicaParts,
+  { driver, certificates, permissions, log }: ReplicaParts,
 ): { readonly uplink: Uplink; readonly link: HubLink } {
   const link = new HubLink(driver.feeds.core.terms.cluster, options, certificates);
-  return { link, uplink: new Uplink({ driver, link, log, pace: options.pace ?? DEFAULT_PACE, system: SYSTEM }) };
+  return {
+    link,
+    uplink: new Uplink({ driver, link, permissions, log, pace: options.pace ?? DEFAULT_PACE, system: SYSTEM }),
+  };
 }

@@ -36,6 +36,11 @@ export function recoveredKeyOf(origin: Origin): string {
   return `${HUB_KEYS}recovered/${origin}`;
 }
 
+export interface OriginLimits {
+  /** The accept time up to which the site may take an origin's writes from the hub. */
+  limitOf(origin: Origin): number;
+}
+
 /** What the hub has of a site after one page, in relation to one replica. */
 export class HubView {
   readonly position: Position;
@@ -45,15 +50,23 @@ export class HubView {
   history: SiteHistory;
   /** True if the next page must store the history. */
   isHistoryNew: boolean;
+  readonly limits: OriginLimits;
   readonly #store: LocalStore;
 
-  constructor(store: LocalStore, position: Position, history: SiteHistory, prefixes: readonly string[] | null) {
+  constructor(
+    store: LocalStore,
+    position: Position,
+    history: SiteHistory,
+    prefixes: readonly string[] | null,
+    limits: OriginLimits,
+  ) {
     const none = new VersionVector();
     const empty = { sender: null, terms: store.core.terms, seen: null, walked: null, reached: none, mustSweep: false };
     const cursor: SiteCursor = position.cursor === null ? { ...empty, merged: null } : decodeCursor(position.cursor);
     this.#store = store;
     this.position = position;
     this.prefixes = prefixes;
+    this.limits = limits;
     this.isHistoryNew = cursor.history === undefined;
     const current = upgraded(cursor, history);
     this.cursor = current.cursor;
@@ -62,6 +75,19 @@ export class HubView {
     // the next walk must find all keys.
     if (isWider(prefixes, cursor.prefixes ?? null))
       this.cursor = { ...this.cursor, seen: cursor.seen && none, walked: null, pages: [] };
+    // The site replaces rows without merging the writes that it ignores. If their revocation is lifted, they are sent again.
+    const { seen } = this.cursor;
+    if (seen !== null) this.cursor = { ...this.cursor, seen: this.#limited(seen) };
+  }
+
+  /** Covers the hub's writes, without those of revoked replicas that no member has accepted. */
+  get admitted(): VersionVector {
+    return this.#limited(this.cursor.reached);
+  }
+
+  /** True if a state has a write that the site must not take. */
+  isBarred(state: State): boolean {
+    return stampsOf(state).some(({ origin, acceptTime }) => acceptTime > this.limits.limitOf(origin));
   }
 
   /** Covers the writes that the hub has completely. */
@@ -83,6 +109,12 @@ export class HubView {
     return this.cursor.news?.find(([other]) => other === origin)?.[1] ?? `${this.cursor.reached.get(origin)}`;
   }
 
+  /** Like `newsOf`, and also changes when the site may take more writes of a revoked replica. */
+  admittedNewsOf(origin: Origin): string {
+    const limit = this.limits.limitOf(origin);
+    return limit < this.cursor.reached.get(origin) ? `${this.newsOf(origin)}<${limit}` : this.newsOf(origin);
+  }
+
   /** Null if the origin's writes must be recovered from the beginning. */
   recoveredOf(origin: Origin): Recovered | null {
     const recovered: Recovered | null = JSON.parse(this.#store.text(recoveredKeyOf(origin)) ?? 'null');
@@ -97,8 +129,9 @@ export class HubView {
   lacking(): ReadonlySet<Origin> {
     const { exchange } = this.#store.core;
     const lacking = new Set<Origin>();
-    for (const [origin, acceptTime] of this.cursor.reached.entries()) {
-      if (exchange.holds({ origin, acceptTime }) || this.recoveredOf(origin)?.news === this.newsOf(origin)) continue;
+    for (const [origin, acceptTime] of this.admitted.entries()) {
+      if (exchange.holds({ origin, acceptTime }) || this.recoveredOf(origin)?.news === this.admittedNewsOf(origin))
+        continue;
       lacking.add(origin);
     }
     return lacking;
@@ -122,7 +155,7 @@ export class HubView {
   /** True if the hub has writes, and the replica knows none of their origins. It may be of another cluster. */
   get isStranger(): boolean {
     const { seen } = this.#store.core.reader.claimed;
-    const writers = [...this.cursor.reached.entries()].filter(([, time]) => time > 0);
+    const writers = [...this.admitted.entries()].filter(([, time]) => time > 0);
     return writers.length > 0 && writers.every(([origin]) => !seen.has(origin) && this.recoveredOf(origin) === null);
   }
 
@@ -173,6 +206,12 @@ export class HubView {
       isChanged = true;
     }
     return isChanged ? { ...this.history, starts, forks: timelines.forks } : this.history;
+  }
+
+  #limited(vector: VersionVector): VersionVector {
+    const limited = vector.clone();
+    for (const [origin] of vector.entries()) limited.lower(origin, this.limits.limitOf(origin));
+    return limited;
   }
 
   /** Renames the hub's branches by the replica's forks, and returns a fork that the replica does not know. */

@@ -10,6 +10,7 @@ import type { Row } from '../engine.js';
 import { keepAlive } from '../heartbeat.js';
 import { MESSAGE_BYTES_MAX, SILENCE_MS_MAX } from '../limits.js';
 import {
+  CERTIFICATE_HEADER,
   decodeMessage,
   encodeMessage,
   errorOf,
@@ -39,7 +40,7 @@ interface Pending {
 export class HubLink implements HubCalls {
   onWake: () => void = () => undefined;
   readonly #site: string;
-  readonly #token: string | undefined;
+  readonly #options: HubOptions;
   readonly #urls: readonly URL[];
   readonly #own: CredentialFiles | null;
   readonly #trusted: CredentialFiles | null;
@@ -53,7 +54,7 @@ export class HubLink implements HubCalls {
   /** `own` has the replica's certificate, if any. Throws ERR_OPTION if the options are invalid. */
   constructor(site: string, options: HubOptions, own: CredentialFiles | null) {
     this.#site = site;
-    this.#token = options.token;
+    this.#options = options;
     this.#urls = workerUrlsOf(options, own !== null);
     this.#own = own;
     this.#trusted = options.ca === undefined ? null : new CredentialFiles({ ca: options.ca });
@@ -74,6 +75,11 @@ export class HubLink implements HubCalls {
     });
   }
 
+  /** Returns a link with the same credentials. Each carries one call at a time. */
+  another(): HubLink {
+    return new HubLink(this.#site, this.#options, this.#own);
+  }
+
   /** When the certificate of the last worker, or a CA above it, expires; infinite if none is known. */
   certificatesEnd(): number {
     const issuers = issuersOf(this.#chain, this.#trusted?.current().authorities ?? [], Date.now());
@@ -87,11 +93,14 @@ export class HubLink implements HubCalls {
 
   #connect(first: Uint8Array): void {
     const url = this.#urls[this.#turn++ % this.#urls.length] as URL;
-    const { cert, key } = this.#own?.current().pem ?? {};
+    const { token } = this.#options;
+    const { own, pem } = this.#own?.current() ?? {};
+    const { cert, key } = pem ?? {};
     const socket = new DialedWebSocket(url, [SUBPROTOCOL], {
       headers: {
         [SITE_HEADER]: encodeURIComponent(this.#site),
-        ...(this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` }),
+        ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
+        ...(own == null ? {} : { [CERTIFICATE_HEADER]: own.raw.toString('base64') }),
       },
       handshakeTimeout: SILENCE_MS_MAX,
       maxPayload: MESSAGE_BYTES_MAX,

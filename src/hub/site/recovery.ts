@@ -29,6 +29,7 @@ export class Recovery {
   readonly #view: HubView;
   readonly #lacking: ReadonlySet<Origin>;
   readonly #timelines: ReadonlyMap<Origin, Timeline>;
+  readonly #news: ReadonlyMap<Origin, string>;
   readonly #forks: number;
   readonly #claimed: NonNullable<Recovered['claimed']>;
 
@@ -39,7 +40,11 @@ export class Recovery {
     this.#core = core;
     this.#view = view;
     this.#lacking = view.lacking();
-    this.#timelines = new Map([...this.#lacking].map((origin) => [origin, view.timelineOf(origin)]));
+    const { admitted } = view;
+    this.#timelines = new Map(
+      [...this.#lacking].map((origin) => [origin, view.timelineOf(origin, admitted.get(origin))]),
+    );
+    this.#news = new Map([...this.#lacking].map((origin) => [origin, view.admittedNewsOf(origin)]));
     store.driver.exchange(({ exchange }) => exchange.expect(this.#timelines));
     this.#forks = core.status.forks.length;
     this.#claimed = [...this.#lacking].map((origin) => [origin, core.reader.claimed.seen.get(origin)]);
@@ -88,7 +93,7 @@ export class Recovery {
       // A row may have a write that reached the hub after the recovery began. If it were merged without its timeline, and
       // its origin's disk then went back, it would be mistaken for a write of the later branch.
       exchange.expect(later);
-      exchange.merge(states, view.cursor.reached);
+      exchange.merge(states, view.admitted);
     });
     if (isPartial && markers.length > 0) requireRecheck(store, before);
     return true;
@@ -101,8 +106,8 @@ export class Recovery {
     store.driver.exchange(({ exchange }) => exchange.publish(this.#timelines, store.now()));
     const forks = this.#forks;
     const claimed = this.#claimed;
-    for (const origin of this.#lacking) {
-      const recovered: Recovered = { news: view.newsOf(origin), upTo: view.seen.get(origin), forks, claimed };
+    for (const [origin, news] of this.#news) {
+      const recovered: Recovered = { news, upTo: view.seen.get(origin), forks, claimed };
       const value = bytesOf(JSON.stringify(recovered));
       store.write([{ key: recoveredKeyOf(origin), operation: { kind: 'put', value } }]);
     }
@@ -138,7 +143,7 @@ export class Recovery {
     if (isLongExpired && base === null && claimed.length === 0) return null;
     const isComputed = (base !== null && !isPlain(base)) || claimed.some((it) => !rules.machine.isBlind(it.operation));
     const state = stateOf(row, this.#core, view.history, isComputed);
-    if (state === null) return null;
+    if (state === null || view.isBarred(state)) return null;
     // A third replica may have overwritten a lacking write since the recovery began, so that the row no longer names it.
     // That row is needed too. Otherwise the marker of a feed could arrive without any value for one of its entries.
     const later = stampsOf(state).filter((stamp) => !view.cursor.reached.includes(stamp));

@@ -7,6 +7,7 @@ import { appliedOf, needsUpdate } from './feeds.js';
 import type { HubView } from './hub-view.js';
 import type { LagTracker } from './lag-tracker.js';
 import type { LocalStore } from './local-store.js';
+import { unacceptedWrites } from './revocations.js';
 import type { UplinkErrors } from './uplink-errors.js';
 import type { UplinkPhase } from './uplink-phase.js';
 
@@ -72,7 +73,9 @@ export class Reporter {
     const phase = this.#parts.phase();
     const failed =
       errors.of('feed') ?? errors.of('recover') ?? (phase.kind === 'sending' ? phase.sender.problem : null);
-    return failed ?? (phase.view === null ? null : lag.nextAction(phase.view).problem);
+    return (
+      failed ?? (phase.view === null ? null : (lag.nextAction(phase.view).problem ?? unacceptedWrites(phase.view)))
+    );
   }
 
   #report(backlog: number, error: BaristaError | null): Report {

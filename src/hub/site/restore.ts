@@ -9,12 +9,19 @@ import { HISTORY_KEY, historyOf } from './history.js';
 import { HubView } from './hub-view.js';
 import type { LocalStore } from './local-store.js';
 import { Recovery } from './recovery.js';
+import { SiteRevocations } from './revocations.js';
 import { stateOf } from './state-codec.js';
 
 /** Fills an empty replica with the rows of a site. Returns the number of keys that have a value. */
 export async function restoreRows(engine: Engine, site: Site, store: LocalStore): Promise<number> {
   const history = historyOf((await engine.statesOf(site.name, [HISTORY_KEY]))[0]);
-  const view = new HubView(store, site.position, history, site.prefixes);
+  const view = new HubView(
+    store,
+    site.position,
+    history,
+    site.prefixes,
+    new SiteRevocations(store, undefined, site.revocations),
+  );
   const eachPage = async (take: (rows: readonly Row[]) => Promise<void> | void): Promise<void> => {
     for (let rows = await engine.states(site.name, ''); rows.length > 0; ) {
       await take(rows);

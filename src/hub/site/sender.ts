@@ -322,7 +322,7 @@ export class Sender {
     this.#confirm(id);
     const isSmall = complete !== null && this.#wasWhole && sent.length > 0;
     this.#wasWhole = complete !== null;
-    const next = new HubView(store, position, history, view.prefixes);
+    const next = new HubView(store, position, history, view.prefixes, view.limits);
     return { kind: 'sent', view: next, isLast: complete !== null && !cursor.mustSweep, isSmall };
   }
 

@@ -13,6 +13,7 @@ import { LocalStore } from './local-store.js';
 import { PageSize } from './page-size.js';
 import { Recovery } from './recovery.js';
 import { Reporter } from './reporter.js';
+import { type SitePermissions, SiteRevocations } from './revocations.js';
 import { Sender, type SenderParts } from './sender.js';
 import { type Job, UplinkErrors } from './uplink-errors.js';
 import type { UplinkPhase } from './uplink-phase.js';
@@ -24,6 +25,8 @@ export interface UplinkParts {
   readonly pace: Pace;
   readonly system: System;
   readonly log: Log;
+  /** Absent if the replica has no certificates. */
+  readonly permissions?: SitePermissions | undefined;
 }
 
 /** A replica's view of its hub. */
@@ -53,6 +56,7 @@ export class Uplink {
   readonly #uploadSize: PageSize;
   readonly #history: HistoryCache;
   readonly #feeds: FeedFollower;
+  readonly #revocations: SiteRevocations;
   readonly #lag: LagTracker;
   readonly #schedule: UplinkSchedule;
   readonly #errors: UplinkErrors;
@@ -69,6 +73,7 @@ export class Uplink {
     this.#uploadSize = new PageSize(system.steady);
     this.#history = new HistoryCache(this.#downloads);
     this.#feeds = new FeedFollower(this.#store, this.#downloads);
+    this.#revocations = new SiteRevocations(this.#store, parts.permissions);
     this.#lag = new LagTracker(this.#store, system.steady, pace.takeoverMs);
     this.#schedule = new UplinkSchedule(system, pace);
     this.#errors = new UplinkErrors(log, () => this.#isClosed);
@@ -202,11 +207,13 @@ export class Uplink {
     const history = await this.#history.at(position);
     if (history === null) return this.#refresh();
     const hasMoved = former?.position.page !== position.page;
-    const view = new HubView(this.#store, position, history, prefixes);
+    const view = new HubView(this.#store, position, history, prefixes, this.#revocations);
     this.#adopt(view);
     this.#feeds.heads = new Map(heads);
-    this.#lag.heard({ askedAt, hasMoved, peers });
-    if (!view.align()) return this.#stopSending();
+    const isAligned = view.align();
+    // Without the list of peers no recovery begins. It must wait for the revocations, which need an aligned view.
+    this.#lag.heard({ askedAt, hasMoved, peers: isAligned ? peers : null });
+    if (!isAligned) return this.#stopSending();
     this.#updateLag(view);
     // A replica that had all writes has sent the last page, so it will send those of this one too.
     const isRelieved = hasMoved && !this.#isLastSender(view) && view.cursor.isMerging !== true;
@@ -214,6 +221,7 @@ export class Uplink {
     // A replica without peers may recover at once, but `nextAction` needs the hub's list of replicas, which this call
     // omitted.
     if (this.#lag.isLacking && !wantsPeers && core.membership.alone) this.#schedule.refreshSoon();
+    if (await this.#revocations.exchange(link, head.revocations, view)) return this.#refresh();
     this.#errors.warnOnce(this.#lag.nextAction(view).problem);
   }
 

@@ -1,7 +1,17 @@
+import { sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
-import { type Engine, type Report, type Row, reporterOf, type Site } from '../engine.js';
+import { quoted } from '../../base/printable.js';
+import { type Engine, type Report, type Revocations, type Row, reporterOf, type Site } from '../engine.js';
 import { PAGE_ROWS_MAX } from '../limits.js';
-import type { Message, Peer, Replies, Request } from '../protocol.js';
+import {
+  digestOfRevocations,
+  digestOfValue,
+  type Message,
+  malformed,
+  type Peer,
+  type Replies,
+  type Request,
+} from '../protocol.js';
 import { latestTimeIn } from '../site/state-codec.js';
 import { type FeedEngine, feedPage, fitting } from './feed-pages.js';
 
@@ -9,7 +19,7 @@ import { type FeedEngine, feedPage, fitting } from './feed-pages.js';
 const SCANNED_PAGES_MAX = 16;
 
 export type AnsweringEngine = FeedEngine &
-  Pick<Engine, 'site' | 'report' | 'contacts' | 'commit' | 'sweep' | 'states' | 'statesOf'>;
+  Pick<Engine, 'site' | 'report' | 'contacts' | 'commit' | 'sweep' | 'states' | 'statesOf' | 'get'>;
 
 export type Answer = Message<Replies[keyof Replies]> & {
   /** The reasons of the rows that a commit has set aside. */
@@ -25,6 +35,10 @@ export interface Caller {
   readonly check: (site: Site | null) => Site;
   /** The heads of the feeds at the last poll. */
   readonly heads: ReadonlyMap<string, number>;
+  /** The caller's certificate, in base64. */
+  readonly certificate?: string | undefined;
+  /** Stores the site's revocations. Absent in the simulator, whose replicas have no certificates. */
+  readonly revoke?: (request: Request & { readonly call: 'revocations' }, site: Site) => Promise<Revocations>;
 }
 
 /** Answers a valid call of a replica. */
@@ -49,6 +63,11 @@ export async function answer(request: Request, rows: readonly Row[], caller: Cal
       const { next, found } = await scan(engine, name, request);
       return { head: { next, position: check(await engine.site(name)).position }, rows: found };
     }
+    case 'holds':
+      return { head: { held: await heldAmong(engine, check(await engine.site(name)), rows) }, rows: [] };
+    case 'revocations':
+      if (caller.revoke === undefined) throw malformed('unknown call');
+      return { head: await caller.revoke(request, check(await engine.site(name))), rows: [] };
     case 'feed': {
       const other = [request.feed, ...(request.feeds ?? [])].find((feed) => !feeds.includes(feed));
       if (other === undefined) return feedPage(engine, request);
@@ -62,7 +81,8 @@ export async function answer(request: Request, rows: readonly Row[], caller: Cal
 async function stateOf(request: Request & { readonly call: 'state' }, caller: Caller): Promise<Replies['state']> {
   const { engine, check, heads } = caller;
   const { name, feeds } = caller.site;
-  const { report: given, wantsPeers } = request;
+  const { wantsPeers } = request;
+  const given = request.report && { ...request.report, certificate: caller.certificate };
   const applied = new Map(given?.applied);
   // The replica judges by the heads of its last call. If a feed has grown since, it is not caught up.
   const hasFeeds = feeds.every((feed) => (applied.get(feed) ?? 0) >= (heads.get(feed) ?? 0));
@@ -70,7 +90,33 @@ async function stateOf(request: Request & { readonly call: 'state' }, caller: Ca
   const site = check(await (report === null ? engine.site(name) : engine.report(name, report)));
   const own = site.feeds.map((feed) => [feed, heads.get(feed) ?? 0] as const);
   const peers = wantsPeers === true && report !== null && { peers: await peersOf(engine, name, report) };
-  return { position: site.position, heads: own, prefixes: site.prefixes, ...peers, ...appliedEarlier(site) };
+  const revocations = caller.revoke !== undefined && { revocations: digestOfRevocations(site.revocations) };
+  return {
+    position: site.position,
+    heads: own,
+    prefixes: site.prefixes,
+    ...peers,
+    ...appliedEarlier(site),
+    ...revocations,
+  };
+}
+
+/** Compares digests with the current values. A value that is set aside does not count, since head office cannot query it. */
+async function heldAmong(engine: AnsweringEngine, site: Site, digests: readonly Row[]): Promise<readonly boolean[]> {
+  const archived = site.archived ?? [];
+  const lost = digests.find(({ key }) => !archived.some((prefix) => key.startsWith(prefix)));
+  if (lost !== undefined) {
+    const message = `site ${site.name} does not archive the key ${quoted(lost.key)}, so a delete would remove it from the hub too`;
+    const advice = `At head office, run \`barista hub add ${site.name} --archive PREFIXES\` with all prefixes to archive.`;
+    throw new BaristaError('ERR_HUB', message, { advice });
+  }
+
+  const held: boolean[] = [];
+  for (const { key, value: digest } of digests) {
+    const value = (await engine.get(site.name, key))?.value;
+    held.push(value != null && digest !== null && sameBytes(digestOfValue(value), digest));
+  }
+  return held;
 }
 
 /**

@@ -7,7 +7,8 @@ import { chainOfPeer, issuersOf, isValidAt } from '../../net/tls/chain.js';
 import { readPem } from '../../net/tls/pem.js';
 import { subjectOf } from '../../net/tls/subject.js';
 import type { Engine, Site } from '../engine.js';
-import { SITE_HEADER } from '../protocol.js';
+import { CERTIFICATE_HEADER, SITE_HEADER } from '../protocol.js';
+import { certificateIn } from './revocations.js';
 
 /** The cluster that a connection claims to be of, and its evidence. */
 export interface Claim {
@@ -15,6 +16,8 @@ export interface Claim {
   readonly tokenHash: string | null;
   /** The client's certificate and its issuers. The TLS handshake has proved that the client has its key. */
   readonly chain: readonly X509Certificate[];
+  /** That certificate, or else the one in the request's header. It serves only to refuse a revoked replica. */
+  readonly shown: X509Certificate | null;
 }
 
 export function newToken(): string {
@@ -34,6 +37,7 @@ export function claimOf({ headers, socket }: IncomingMessage): Claim {
     cluster: siteIn(String(headers[SITE_HEADER] ?? '')),
     tokenHash: token === undefined ? null : hashOfToken(token),
     chain: presented === undefined ? [] : chainOfPeer(presented),
+    shown: presented ?? certificateIn(headers[CERTIFICATE_HEADER]),
   };
 }
 
@@ -61,6 +65,23 @@ export function provenSite(claim: Claim, sites: readonly Site[], now: number): S
   throw new BaristaError('ERR_DENIED', `the hub does not accept these credentials for site ${claim.cluster}`, {
     advice,
   });
+}
+
+/** The CAs that may sign the site's records: its own, and those between them and the caller. Null if it has none. */
+export function signersFor(
+  { chain }: Claim,
+  { name, authority }: Site,
+  now: number,
+): readonly X509Certificate[] | null {
+  if (authority === null) return null;
+  const { certificates } = readPem(Buffer.from(authority), name);
+  return [...certificates, ...(issuersOf(chain, certificates, now) ?? [])];
+}
+
+/** The ID in the certificate that the caller has shown; null if there is none. */
+export function shownId({ shown }: Claim): string | null {
+  const principal = shown === null ? null : subjectOf(shown).principal;
+  return principal?.kind === 'replica' ? principal.id : null;
 }
 
 function hasToken({ tokenHash }: Claim, site: Site): boolean {

@@ -29,6 +29,11 @@ const seconds = (time: Date | null): number => (time?.getTime() ?? 0) / 1_000;
 /** The metrics of a worker. Those of sites come from the engine, so all workers report the same. */
 export const WORKER_METRICS: readonly Metric[] = [
   ['barista_hub_engine_up', '1 if the database accepts writes', (worker) => [[Number(worker.engineError === null)]]],
+  [
+    'barista_certificates_end_seconds',
+    "Unix time at which the worker's certificate expires",
+    ({ certificateEnd }) => (Number.isFinite(certificateEnd) ? [[certificateEnd / 1_000]] : []),
+  ],
   ['barista_hub_connections', 'Connected replicas', (worker) => [[worker.connections]]],
   ['barista_hub_held_bytes', 'Size of the requests that wait for the database', ({ tally }) => [[tally.heldBytes]]],
   ['barista_hub_rows_total', 'Rows in committed pages', ({ tally }) => [[tally.rows]]],

@@ -14,8 +14,9 @@ import {
   requestOf,
 } from '../protocol.js';
 import { type Answer, answer } from './answers.js';
-import { type Claim, provenSite } from './credentials.js';
+import { type Claim, provenSite, shownId, signersFor } from './credentials.js';
 import type { Registrations } from './registrations.js';
+import { mergeRevocations, type RecordRules, refuseRevoked } from './revocations.js';
 
 /** The counters of a worker. */
 export interface Tally {
@@ -33,6 +34,7 @@ export interface Shared {
   readonly log: Log;
   readonly tally: Tally;
   readonly registrations: Registrations;
+  readonly rules: RecordRules;
   /** Logs a warning, unless one of this kind was logged lately. */
   readonly warn: (kind: string, fields: LogFields, message: string) => void;
   /** The heads of the feeds at the last poll. */
@@ -50,6 +52,8 @@ export class SiteConnection {
   readonly #claim: Claim;
   readonly #shared: Shared;
   #site: Site;
+  /** The caller's ID, from its certificate or else from its first report; null until it is known. */
+  #replica: string | null;
   #checkedAt = monotonicMs();
   #isBusy = false;
   #isWoken = false;
@@ -59,6 +63,7 @@ export class SiteConnection {
     this.#claim = claim;
     this.#shared = shared;
     this.#site = site;
+    this.#replica = shownId(claim);
     socket.on('message', (bytes: Buffer) => void this.#receive(bytes));
   }
 
@@ -95,6 +100,8 @@ export class SiteConnection {
       log.debug?.(fields, error.message);
       if (error.code !== 'ERR_DENIED')
         warn(`${call} ${error.code}`, fields, `a call of a site failed: ${error.message}`);
+      // A further call may arrive before the connection is closed.
+      if (error.code === 'ERR_DENIED') this.#checkedAt = Number.NEGATIVE_INFINITY;
       if (error.code === 'ERR_DENIED' || error.code === 'ERR_PROTOCOL') setImmediate(() => this.#socket.close());
     }
     tally.heldBytes -= held;
@@ -103,15 +110,21 @@ export class SiteConnection {
   }
 
   async #answer(request: Request, rows: readonly Row[]): Promise<Answer> {
-    const { engine, tally, heads, warn } = this.#shared;
+    const { engine, tally, heads, warn, rules } = this.#shared;
     const { name } = this.#site;
     if (request.call === 'state') this.#isWoken = false;
+    if (this.#replica === null && 'report' in request && request.report !== null) {
+      this.#replica = request.report.replica;
+      this.#refuseRevoked();
+    }
     if (monotonicMs() - this.#checkedAt > RECHECK_MS) this.#check(await engine.site(name));
     const answered = await answer(request, rows, {
       engine,
       site: this.#site,
       heads,
       check: (site) => this.#check(site),
+      certificate: this.#claim.shown?.raw.toString('base64'),
+      revoke: (offer, site) => mergeRevocations(engine, rules, site, offer, signersFor(this.#claim, site, Date.now())),
     });
     const { head, reasons = [] } = answered;
     if ('isCommitted' in head && head.isCommitted)
@@ -133,8 +146,13 @@ export class SiteConnection {
       stored === null ? [] : [this.#shared.registrations.current(stored)],
       Date.now(),
     );
+    this.#refuseRevoked();
     this.#checkedAt = monotonicMs();
     return this.#site;
+  }
+
+  #refuseRevoked(): void {
+    if (this.#replica !== null) refuseRevoked(this.#shared.rules, this.#site, this.#replica, this.#claim.shown);
   }
 }
 

@@ -22,8 +22,9 @@ import {
 } from '../limits.js';
 import { requireSchema } from '../open-engine.js';
 import { FIRST_SUBPROTOCOL, failureOf, SUBPROTOCOL } from '../protocol.js';
-import { claimOf, provenSite, sitesFor } from './credentials.js';
+import { claimOf, provenSite, shownId, sitesFor } from './credentials.js';
 import { Registrations } from './registrations.js';
+import { type RecordRules, refuseRevoked } from './revocations.js';
 import { countCall, type Shared, SiteConnection, type Tally } from './site-connection.js';
 import { UnknownSites } from './unknown-sites.js';
 
@@ -40,6 +41,7 @@ export interface WorkerOptions extends Address {
   readonly engine: Engine;
   /** Null: no TLS. */
   readonly certificate: ServerCertificate | null;
+  readonly rules: RecordRules;
   readonly log: Log;
   readonly feedPollMs?: number;
 }
@@ -51,6 +53,8 @@ export class Worker {
   address: Address;
   /** The error of the last poll of the engine; null if it succeeded. */
   engineError: BaristaError | null = null;
+  /** When its certificate expires, in Unix milliseconds; infinite without one. */
+  certificateEnd: number;
   readonly #shared: Shared;
   readonly #unknown: UnknownSites;
   readonly #server: Server;
@@ -67,18 +71,17 @@ export class Worker {
   /** The kinds of warnings that were logged since a monotonic time. */
   #warned = { since: 0, kinds: new Set<string>() };
   readonly #expiries: DailyWarnings;
-  #certificateEnd: number;
   #polls = 0;
   #poll: NodeJS.Timeout | undefined;
   #isClosed = false;
 
-  private constructor({ engine, certificate, log, host, port }: WorkerOptions) {
+  private constructor({ engine, certificate, rules, log, host, port }: WorkerOptions) {
     this.address = { host, port };
     this.#expiries = new DailyWarnings((text) => log.warn({}, text));
-    this.#certificateEnd = endOfPem(certificate?.cert);
+    this.certificateEnd = endOfPem(certificate?.cert);
     const registrations = new Registrations(engine, log);
     const warn = this.#warn.bind(this);
-    this.#shared = { engine, log, registrations, warn, tally: this.tally, heads: new Map() };
+    this.#shared = { engine, log, registrations, rules, warn, tally: this.tally, heads: new Map() };
     this.#unknown = new UnknownSites(engine, log);
     const timeouts = { headersTimeout: SILENCE_MS_MAX, requestTimeout: SILENCE_MS_MAX };
     // A client's certificate is verified later, against the CA of the site that it names.
@@ -123,7 +126,7 @@ export class Worker {
 
   /** Presents another certificate to new connections. */
   present(certificate: ServerCertificate): void {
-    this.#certificateEnd = endOfPem(certificate.cert);
+    this.certificateEnd = endOfPem(certificate.cert);
     (this.#server as ReturnType<typeof createSecureServer>).setSecureContext({ ...certificate, minVersion: 'TLSv1.3' });
   }
 
@@ -142,12 +145,7 @@ export class Worker {
   }
 
   #announceExpiries(now: number): void {
-    const own = expiryWarning(
-      'this worker',
-      this.#certificateEnd,
-      'Replace its files, and send the worker SIGHUP',
-      now,
-    );
+    const own = expiryWarning('this worker', this.certificateEnd, 'Replace its files, and send the worker SIGHUP', now);
     const ofSites = this.#shared.registrations.ending(now).flatMap(({ name, authority }) => {
       const advice = `Renew or rotate it, and run \`barista hub add ${name} --site-ca FILE\``;
       return authorityWarnings(certificatesIn(authority ?? ''), advice, now);
@@ -159,7 +157,6 @@ export class Worker {
   async #probe(): Promise<void> {
     const { engine, registrations } = this.#shared;
     await registrations.poll();
-    this.#announceExpiries(Date.now());
     await engine.probe();
     await engine.retryLocked().catch((thrown) => this.#warn('retry', {}, toBaristaError(thrown).message));
   }
@@ -188,6 +185,8 @@ export class Worker {
         this.#warn(error.message, { code: error.code }, error.message);
       this.engineError = error;
     }
+    // The worker's own certificate ends whether or not the engine answers.
+    this.#announceExpiries(Date.now());
     if (!this.#isClosed) this.#poll = setTimeout(() => void this.#pollFeeds(intervalMs), intervalMs);
   }
 
@@ -215,7 +214,7 @@ export class Worker {
 
   /** From Node.js 26, `socket` is only a stream over `request.socket` if the request has a body. */
   async #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
-    const { engine, log, registrations } = this.#shared;
+    const { engine, log, registrations, rules } = this.#shared;
     socket.on('error', () => undefined);
     try {
       const [offered] = request.headers['sec-websocket-protocol']?.split(/\s*,\s*/) ?? [];
@@ -231,6 +230,8 @@ export class Worker {
       const sites = (await sitesFor(claim, engine)).map((stored) => registrations.current(stored));
       if (sites.length === 0) this.#unknown.note(claim);
       const site = provenSite(claim, sites, Date.now());
+      const id = shownId(claim);
+      if (id !== null) refuseRevoked(rules, site, id, claim.shown);
       countCall(this.tally, 'connect', 'ok');
       this.#upgrades.handleUpgrade(request, socket, head, (webSocket) => {
         const connection = new SiteConnection(webSocket, claim, site, this.#shared);

@@ -117,6 +117,11 @@ export class ModelEngine implements AnsweringEngine {
     return Promise.reject(new Error('the site removes rows although it was not reset'));
   }
 
+  async get(_site: string, key: string): Promise<Row | null> {
+    const row = this.data.rows.get(key);
+    return row !== undefined && kindOf(row) === 'value' ? row : null;
+  }
+
   async states(_site: string, after: string): Promise<readonly Row[]> {
     const next = [...this.data.rows.values()].filter(({ key }) => compareKeys(key, after) > 0);
     return next.sort((a, b) => compareKeys(a.key, b.key)).slice(0, PAGE_ROWS);

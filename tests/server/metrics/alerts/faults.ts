@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { appendFileSync, readFileSync } from 'node:fs';
+import { appendFileSync, cpSync, readFileSync } from 'node:fs';
 import { connect as connectSocket } from 'node:net';
 import { join } from 'node:path';
 import { SILENT_LOG } from '../../../../src/base/log.js';
@@ -354,6 +354,20 @@ export const FAULTS: readonly Fault[] = [
         return cluster.scrape().finally(() => cluster.stop('a'));
       };
       return { healthy: await withCertificate('730'), faulty: await withCertificate('10') };
+    },
+  },
+  {
+    name: "the certificate of a hub's worker has 10 days left",
+    alerts: { BaristaCertificateEnds: 'a' },
+    async record(cluster) {
+      for (const days of ['10', '730']) await cluster.run('certs', 'init', days, '--replicas', 'a', '--days', days);
+      await cluster.startWorker('a', ['--tls-cert', '10/replica-a.crt']);
+      const faulty = await cluster.scrape();
+
+      const ends = (scrape: Scrape): number => valuesOf(scrape, 'a', 'barista_certificates_end_seconds')[0];
+      cpSync(join(cluster.folder, '730'), join(cluster.folder, '10'), { recursive: true });
+      cluster.servers.get('a').child.kill('SIGHUP');
+      return { faulty, healthy: await cluster.until((now) => ends(now) > ends(faulty)) };
     },
   },
   {

@@ -64,6 +64,16 @@ export class Watched {
     this.servers.set(id, { child, ...JSON.parse(line) });
   }
 
+  /** Starts a worker of a hub whose database is down. */
+  async startWorker(id: string, words: readonly string[]): Promise<void> {
+    const own = ['--port', '0', '--metrics-port', '0', '--engine', `postgres://hub@127.0.0.1:${await freePort()}/hub`];
+    const child = execa(process.execPath, [CLI, 'hub', 'serve', ...own, ...words], { reject: false, cwd: this.folder });
+    this.servers.set(id, { child });
+    const signal = AbortSignal.timeout(PATIENCE_MS);
+    const [line] = await once(createInterface({ input: child.stdout }), 'line', { signal });
+    this.servers.set(id, { child, ...JSON.parse(line) });
+  }
+
   /** Starts a, and then b with a link to it. Resolves when both know each other. */
   async startPair(words: readonly string[] = []): Promise<void> {
     await this.start('a', words);

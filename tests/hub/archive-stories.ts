@@ -95,6 +95,9 @@ export function runArchiveStories(database: Database): void {
     expect(await database.dump(chain.url)).not.toContain('secret');
     expect(await chain.content('shop')).toEqual({ 'c/170/name': 'neighbour', 'c/18/name': 'neighbour' });
 
+    expect((await erase('typo', '--yes')).exitCode).toBe(1);
+    expect((await erase('--prefix', 'c/17/', '--yes')).exitCode).toBe(0);
+
     // The site still has this customer, also at the second attempt, and so has a feed.
     for (const _ of [1, 2]) expect((await erase('--prefix', 'c/18/', '--yes')).exitCode).toBe(1);
     await till.stop();

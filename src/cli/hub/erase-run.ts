@@ -45,16 +45,20 @@ export async function erase(engine: Engine, request: HubRequest): Promise<number
   }
 
   let total = 0;
+  let isAnyKnown = false;
   const lines: string[] = [];
   const remainders: Remainder[] = [];
   for (const match of matches) {
     const outcome = await eraseMatch(engine, site, match);
     total += outcome.count;
+    isAnyKnown ||= outcome.isKnown;
     lines.push(outcome.line);
     remainders.push(...outcome.remainders, ...(await inFeeds(engine, site, match)));
   }
   printResult([`values erased: ${total}`, ...lines]);
 
+  if (!isAnyKnown && remainders.length === 0)
+    remainders.push([`the hub has no such key of site ${name}, present or deleted`, 'Check the site and the keys.']);
   if (site.caughtUpAt === null || !site.position.isWhole) {
     const advice = 'Run this command again when `barista hub status` shows that it has caught up.';
     remainders.push([`site ${name} has not sent all its keys, and may still have these`, advice]);
@@ -103,7 +107,12 @@ async function eraseMatch(
   engine: Engine,
   site: Site,
   match: Match,
-): Promise<{ readonly count: number; readonly line: string; readonly remainders: readonly Remainder[] }> {
+): Promise<{
+  readonly count: number;
+  readonly isKnown: boolean;
+  readonly line: string;
+  readonly remainders: readonly Remainder[];
+}> {
   const { text, isPrefix, longer } = match;
   const outcomes = [];
   for (const key of isPrefix ? match.keys.map(({ key }) => key) : [text])
@@ -128,12 +137,13 @@ async function eraseMatch(
       'Run `barista erase` at the site, and then this command again.',
     ]);
   }
-  if (longer.length > 0 && !outcomes.some(({ isKnown }) => isKnown))
+  const isKnown = outcomes.some((outcome) => outcome.isKnown);
+  if (longer.length > 0 && !isKnown)
     remainders.push([
       `the hub has no ${nameOf(match)}, but longer keys that begin with it`,
       'To erase those, use --prefix.',
     ]);
-  return { count, line, remainders };
+  return { count, isKnown, line, remainders };
 }
 
 async function inFeeds(engine: Engine, site: Site, target: Target): Promise<readonly Remainder[]> {

@@ -94,7 +94,7 @@ Without --yes, erase and remove only show what they match.
 Exit status:
   0  success
   1  failure, an absent key, a site listed by status --behind, an erased key
-     that the site or a feed may still have, or a prefix given as a key to erase
+     that the site or a feed may still have, or an erasure that matches nothing
   2  invalid option
 
 Examples:

@@ -1,12 +1,20 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { checkKey } from '../base/checks.js';
-import { BaristaError } from '../base/errors.js';
+import { BaristaError, toBaristaError } from '../base/errors.js';
+import { withExtraAdvice } from '../base/extra-advice.js';
 import { binary } from '../client/session/binary-codec.js';
 import type { Session } from '../client/session/session.js';
 import { HELD_KEYS_MAX } from '../hub/limits.js';
 import { digestOfValue, type HubCalls } from '../hub/protocol.js';
+import { monotonicMs } from '../net/system.js';
 
 /** The size of the values that one batch checks, unless it has only one. */
 const CHECKED_BYTES_MAX = 512 * 1024;
+
+/** A drop gives up on an unreachable hub after this time, and this number of attempts. */
+const RETRIES_MS_MAX = 10_000;
+const ATTEMPTS_MIN = 3;
+const RETRY_PAUSE_MS = 100;
 
 export interface DropOptions {
   /** Only keys with this prefix are dropped. It must not be empty. */
@@ -77,12 +85,25 @@ async function* groupsOf(entries: AsyncIterable<Entry>): AsyncGenerator<readonly
 
 async function heldAmong(hub: HubCalls, entries: readonly Entry[]): Promise<readonly Entry[]> {
   const digests = entries.map(({ key, value }) => ({ key, value: digestOfValue(value), stamp: '', expires: null }));
-  const { head } = await hub.call({ call: 'holds' }, digests).catch((thrown) => {
-    if (thrown.code === 'ERR_PROTOCOL')
-      throw thrown.advised("Upgrade the hub's workers: release 0.6.0 cannot confirm values.");
-    throw thrown;
-  });
-  return entries.filter((_, i) => head.held[i] === true);
+  const end = monotonicMs() + RETRIES_MS_MAX;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const { head } = await hub.call({ call: 'holds' }, digests);
+      return entries.filter((_, i) => head.held[i] === true);
+    } catch (thrown) {
+      const error = toBaristaError(thrown);
+      if (error.code === 'ERR_PROTOCOL')
+        throw withExtraAdvice(error, 'Workers of release 0.6.0 cannot confirm values.');
+      // The next attempt goes to the next worker.
+      if (error.code !== 'ERR_CONN') throw error;
+      if (attempt >= ATTEMPTS_MIN && monotonicMs() > end)
+        throw new BaristaError('ERR_CONN', error.message, {
+          cause: error,
+          advice: 'Check the link to the hub, and try again.',
+        });
+      await pause(RETRY_PAUSE_MS);
+    }
+  }
 }
 
 /** Returns the entries that were deleted. A key that has changed since it was read stays. */

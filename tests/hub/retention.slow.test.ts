@@ -8,6 +8,7 @@ import { openReplica } from '../../src/server/library.js';
 import { MISSING } from '../group/postgres/installed.js';
 import { pageOf } from '../support/as-printed.js';
 import { CLI } from '../support/barista.js';
+import { freePort } from '../support/ports.js';
 import { Chain, untilHas, writeMany } from './chain.js';
 import { serverForAll, sql } from './postgres-server.js';
 import { until } from './until.js';
@@ -24,6 +25,8 @@ describe.skipIf(MISSING !== null)('a shop that drops old sales', { timeout: 300_
   async function newChain(changes = { archive: ['sale/'] }) {
     const chain = await Chain.start(await server().newDatabase());
     await chain.add('shop', changes);
+    // One of the two workers in the recipe is down.
+    chain.deadPort = await freePort();
     writeFileSync(join(chain.folder, 'shop-17.token'), chain.tokens.get('shop'));
     return chain;
   }
@@ -34,7 +37,7 @@ describe.skipIf(MISSING !== null)('a shop that drops old sales', { timeout: 300_
     const command = recipe
       .replace('barista', `${process.execPath} ${CLI}`)
       .replace('127.0.0.1:7070', `127.0.0.1:${till.listener.address.port}`)
-      .replace(/--hub \S+ --hub-ca \S+/, `--hub ${chain.worker.at}`);
+      .replace(/--hub \S+ --hub-ca \S+/, `--hub ${chain.worker.at},127.0.0.1:${chain.deadPort}`);
     return execa('bash', ['-c', `${command} ${more}`], { cwd: chain.folder, reject: false });
   }
 

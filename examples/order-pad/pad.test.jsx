@@ -55,7 +55,7 @@ test('a payment that both waiters record counts once', async () => {
 test('the pad shows what is not sent, until the server is back', async () => {
   render(<Pad cafe={ana} />);
   await act(() => server.close());
-  await act(() => ana.note(id, 'no sugar'));
+  await act(() => ana.orders.merge(id, { note: 'no sugar' }));
   await screen.findByText('Offline · 1 to send');
   await screen.findByText('Not sent');
 
@@ -67,9 +67,9 @@ test('the pad shows what is not sent, until the server is back', async () => {
 
 test('a waiter whose note has lost can restore it', async () => {
   cluster.partition(bo.device);
-  await ana.note(id, 'no sugar');
+  await ana.orders.merge(id, { note: 'no sugar' });
   await cluster.advance(1_000);
-  await bo.note(id, 'oat milk');
+  await bo.orders.merge(id, { note: 'oat milk' });
   cluster.heal();
   await cluster.converge();
 

@@ -153,9 +153,9 @@ export interface Problem {
   readonly error: BaristaError;
   /** The user whose device won the conflict; null for any other client or problem, and for a key that is not followed. */
   readonly wonBy: string | null;
-  /** If JSON objects compete, the fields that lost, as JSON Pointers such as `/address/city`. Absent for a key that is not followed. */
+  /** If JSON objects compete, the edits that are not in effect, as JSON Pointers such as `/address/city`. Absent for a key that is not followed. */
   readonly fields?: readonly string[];
-  /** Makes the write again, as a new write with the same condition, and dismisses the problem. */
+  /** Writes the lost `fields` again, or else the whole write with its condition, and dismisses the problem. */
   retry(): Promise<DeviceWrite>;
   /** Removes the problem. A conflict is dismissed at the servers too. */
   dismiss(): Promise<void>;
@@ -170,9 +170,9 @@ export interface DeviceConflict<V> {
   /** The users whose devices made the losing and the winning write; null for any other client. */
   readonly lostBy: string | null;
   readonly wonBy: string | null;
-  /** If JSON objects compete, the fields that lost, as JSON Pointers such as `/address/city`. */
+  /** If JSON objects compete, the edits that are not in effect, as JSON Pointers such as `/address/city`. */
   readonly fields?: readonly string[];
-  /** Makes the losing write again without its condition, and dismisses the conflict. Further calls return that write. */
+  /** Writes the lost `fields` again, or else the whole write without its condition, and dismisses the conflict. Further calls return that write. */
   restore(): Promise<DeviceWrite>;
   dismiss(): Promise<DeviceWrite>;
 }
@@ -297,8 +297,8 @@ export interface DeviceAttachments {
   ): Promise<AttachmentReference>;
   /** Reads only the reference. Reading the content needs a server, unless the device has it. */
   get(key: string, options?: WaitOptions): Promise<Attachment | undefined>;
-  /** Returns the attachment for a reference of the key, such as one from a scan or a conflict. */
-  open(key: string, reference: AttachmentReference): Attachment;
+  /** Returns the attachment for a reference of the key, as from a scan or a conflict, or for the `value` of a problem's write. */
+  open(key: string, reference: AttachmentReference | ProblemWrite['value']): Attachment;
   /** Deletes the key, and discards content that `upload` has stored for it and no write refers to. */
   delete(key: string): Promise<DeviceWrite>;
   /** The bytes that a server has of the key's latest upload; undefined if there is none. `device.subscribe` reports changes. */

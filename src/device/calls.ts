@@ -8,8 +8,9 @@ import { checkPatched } from '../client/session/patch-check.js';
 import type { BatchPart } from '../kv/core/messages/messages.js';
 import type { KvOperation } from '../kv/machine/kv-operation.js';
 import type { DeviceWrite, WaitOptions } from './api.js';
-import type { DeviceCore, PartCheck, Parts } from './core/device-core.js';
+import type { DeviceCore, PartCheck, Parts, WriteNotes } from './core/device-core.js';
 import { isRefused, settledOf } from './core/meta.js';
+import { isDismissal } from './core/problem-list.js';
 import type { View } from './core/view.js';
 import { PROBLEMS_MAX } from './protocol/limits.js';
 import type { Answers, Request } from './protocol/messages.js';
@@ -115,13 +116,13 @@ export function ask<R extends Request>(
 export function writeParts(
   core: DeviceCore,
   parts: readonly BatchPart<KvOperation>[],
-  settles?: string,
+  notes?: WriteNotes,
 ): Promise<DeviceWrite> {
   if (parts.some(({ key }) => isReservedKey(key))) throw new BaristaError('ERR_INVALID_KEY', 'the key is reserved');
   return writeWire(
     core,
     parts.map(({ key, operation }) => [key, toWire(operation)]),
-    settles,
+    notes,
     (view, at, number) => {
       const { key, operation } = parts[at] as BatchPart<KvOperation>;
       const codec = PATCH_VALIDATORS.get(operation);
@@ -132,24 +133,24 @@ export function writeParts(
 }
 
 /**
- * A write that `settles` a problem is stored even if the device has too many problems. A retry passes the problem's ID,
+ * A retry or dismissal is stored even if the device has too many problems. A retry passes the problem's ID in `settles`,
  * and is made once: further calls return the first write, unless that was refused.
  */
 export async function writeWire(
   core: DeviceCore,
   parts: Parts,
-  settles?: string | true,
+  notes: WriteNotes = {},
   check?: PartCheck,
 ): Promise<DeviceWrite> {
-  if (!settles && core.problems.size >= PROBLEMS_MAX) {
+  const id = notes.settles;
+  if (id === undefined && core.problems.size >= PROBLEMS_MAX && !isDismissal(parts)) {
     const advice = 'Retry or dismiss the entries of device.problems.';
     throw new BaristaError('ERR_OVERLOADED', `the device has ${PROBLEMS_MAX} problems`, { advice });
   }
-  const id = settles === true ? undefined : settles;
   const first = (): number | undefined => (id === undefined ? undefined : core.outbox.retryOf(id));
-  if (core.outbox.isRefused(first() ?? -1)) return writeWire(core, parts, `${id}\0`, check);
+  if (core.outbox.isRefused(first() ?? -1)) return writeWire(core, parts, { ...notes, settles: `${id}\0` }, check);
 
-  const stored = first() ?? promised<number>((done) => core.write(parts, done, check, id));
+  const stored = first() ?? promised<number>((done) => core.write(parts, done, check, notes));
   // A bound text field loses its caret unless it has the new value before the input event ends.
   queriesOf(core).flush();
   const number = await stored;

@@ -32,7 +32,7 @@ import type {
 import { ask, readView, WAIT_OPTIONS, writeParts } from './calls.js';
 import type { DeviceCore } from './core/device-core.js';
 import type { Shown } from './core/view.js';
-import { dismissConflict, restoring } from './problems.js';
+import { dismissConflict, repeating, restoring } from './problems.js';
 import { fromWire } from './protocol/values.js';
 import { queriesOf } from './query-source.js';
 
@@ -117,6 +117,14 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
     return this.write(() => this.part.merge(key, value, procedure as string | undefined, options));
   }
 
+  /** For `useField`: puts a text or number, or patches it into one `field` of an existing value, as a draft (drafts.ts). */
+  async writeDraft(key: string, value: V, field?: string): Promise<DeviceWrite> {
+    const patch = { [field ?? '']: value } as FieldsOf<V>;
+    const part =
+      field === undefined ? this.part.put(key, value) : this.part.merge(key, patch, undefined, { create: false });
+    return writeParts(this.#core, [encodePart(utf8, part)], { draft: `${field}/` });
+  }
+
   async conflicts(
     options: DeviceReadOptions & { readonly prefix?: string } = {},
   ): Promise<readonly DeviceConflict<V>[]> {
@@ -125,12 +133,13 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
     checkPrefix(prefix);
     const core = this.#core;
     const { conflicts } = await ask(core, { kind: 'conflicts', prefix: this.prefix + prefix }, options);
-    return this.#decoded(conflicts, options, ({ key, stamp, operation, rule, lostBy, wonBy, fields }) => {
-      const dismiss = (): Promise<DeviceWrite> => dismissConflict(core, key, stamp);
+    return this.#decoded(conflicts, options, ({ key, stamp, operation, rule, lostBy, wonBy, wonAt, fields }) => {
+      const dismiss = (): Promise<DeviceWrite> => dismissConflict(core, key, stamp, { fields });
       const restore = async (): Promise<DeviceWrite> => {
         if (rule === 'late') throw new BaristaError('ERR_OPTION', 'the write arrived late, and is in effect already');
-        const again = withValidator(this.#codec, fromWire(restoring(operation)));
-        const write = await writeParts(core, [{ key, operation: again }], `${stamp} ${key}`);
+        const { operation: again, sawUpTo } = await repeating(core, key, restoring(operation), { fields, wonAt });
+        const part = { key, operation: withValidator(this.#codec, again) };
+        const write = await writeParts(core, [part], { settles: `${stamp} ${key}`, sawUpTo });
         await dismiss();
         return write;
       };

@@ -36,7 +36,7 @@ import type { DeviceCore } from './core/device-core.js';
 import type { FollowMode } from './core/following.js';
 import { isLoaded } from './core/meta.js';
 import { type DeviceStorage, INDEXES } from './core/storage.js';
-import { dismissProblems, Problems } from './problems.js';
+import { Problems } from './problems.js';
 import { isUnder } from './protocol/values.js';
 
 /** The message with which a logout closes the device. A browser then closes it in the other tabs too. */
@@ -121,9 +121,8 @@ export class OpenDevice implements Device {
     if (!Array.isArray(problems) || problems.some((it) => typeof it?.id !== 'string')) {
       throw new BaristaError('ERR_OPTION', 'dismiss takes an array of entries of device.problems');
     }
-    const ids = problems.map(({ id }) => id);
-    await this.#attachments?.dismiss(ids);
-    return dismissProblems(this.core, ids);
+    await this.#attachments?.dismiss(problems.map(({ id }) => id));
+    return this.#problems.dismiss(problems);
   }
 
   /** Records whether the platform has promised not to evict the storage. */

@@ -3,10 +3,12 @@ import { BaristaError } from '../base/errors.js';
 import { promised } from '../base/outcome.js';
 import { decodeOperation } from '../client/session/arguments.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
+import { joinedPatch, objectIn } from '../kv/machine/json-fields.js';
 import { dismissal, isPatch } from '../kv/machine/kv-conflicts.js';
-import { isWholeValue } from '../kv/machine/kv-restoring.js';
+import type { KvOperation } from '../kv/machine/kv-operation.js';
+import { isWholeValue, onlyLost } from '../kv/machine/kv-restoring.js';
 import type { DeviceWrite, Problem } from './api.js';
-import { writeWire } from './calls.js';
+import { readView, writeWire } from './calls.js';
 import type { DeviceCore } from './core/device-core.js';
 import type { StoredProblem } from './core/problem-list.js';
 import type { WireOperation } from './protocol/messages.js';
@@ -23,66 +25,177 @@ export function restoring(operation: WireOperation): WireOperation {
   return isWholeValue(procedure, operation.expects !== undefined) ? { kind: 'put', value } : operation;
 }
 
+/** A write that lost, as the application was shown it. */
+type Loss = Pick<StoredProblem, 'fields' | 'wonAt'>;
+
+/**
+ * The operation that makes a losing one again, and changes only the fields that lost. If it must be written whole, it
+ * counts as having seen the winner and no later write. The later edits that it undoes are then listed.
+ */
+export async function repeating(
+  core: DeviceCore,
+  key: string,
+  wire: WireOperation,
+  { fields, wonAt }: Loss,
+): Promise<{ readonly operation: KvOperation; readonly sawUpTo?: number | undefined }> {
+  const whole = fromWire(wire);
+  const [shown] = fields === undefined ? [] : await readView(core, {}, (view) => view.getMany([key], true));
+  const operation = onlyLost(whole, fields, shown?.value);
+  return operation ? { operation } : { operation: whole, sawUpTo: wonAt };
+}
+
 /** Dismisses a conflict at the servers, and removes it from the device's problems. */
-export async function dismissConflict(core: DeviceCore, key: string, stamp: string): Promise<DeviceWrite> {
-  const write = await writeWire(core, [[key, toWire(dismissal(stamp))]], true);
-  await promised((done) => core.changeProblems([], [`${stamp} ${key}`], done));
+export async function dismissConflict(
+  core: DeviceCore,
+  key: string,
+  stamp: string,
+  { fields }: Loss,
+): Promise<DeviceWrite> {
+  const write = await writeWire(core, [[key, toWire(dismissal(stamp))]], { covers: fields });
+  await removeSeen(core, [{ id: `${stamp} ${key}`, fields }]);
   return write;
 }
 
-/** Removes the listed problems with these IDs in one commit, after dismissing their conflicts at the servers. */
-export async function dismissProblems(core: DeviceCore, ids: readonly string[]): Promise<void> {
+type Seen = Pick<StoredProblem, 'id' | 'fields'>;
+
+/** Removes problems in one commit, after dismissing their conflicts at the servers. */
+async function dismissProblems(core: DeviceCore, problems: readonly Seen[]): Promise<void> {
   // Another tab may have settled some.
   await promised((done) => core.refresh(done));
-  const conflicts = [...new Set(ids)].flatMap((id) => {
+  const unique = new Map(problems.map(({ id, fields }) => [id, fields]));
+  const dismissals = [...unique].flatMap(([id, covers]) => {
     const { stamp, parts: [part] = [] } = core.problems.get(id) ?? {};
-    return stamp === undefined || part === undefined ? [] : [[part[0], toWire(dismissal(stamp))] as const];
+    return stamp === undefined || part === undefined
+      ? []
+      : writeWire(core, [[part[0], toWire(dismissal(stamp))]], { covers });
   });
-  await Promise.all(conflicts.map((part) => writeWire(core, [part], true)));
-  await promised((done) => core.changeProblems([], ids, done));
+  await Promise.all(dismissals);
+  await removeSeen(core, problems);
 }
 
-/** Keeps the public form of a device's problems. */
+/** A problem stays if its write has lost a further field since the application got it. */
+function removeSeen(core: DeviceCore, problems: readonly Seen[]): Promise<void> {
+  const isSeen = ({ id, fields }: Seen): boolean =>
+    fields === undefined || (core.problems.get(id)?.fields ?? []).every((it) => fields.includes(it));
+  return promised((done) =>
+    core.changeProblems(
+      [],
+      problems.filter(isSeen).map(({ id }) => id),
+      done,
+    ),
+  );
+}
+
+/** Keeps the public form of a device's problems, in which the patches of one record that have one cause are one problem. */
 export class Problems {
   readonly #core: DeviceCore;
-  #byId: Map<string, Problem> | null = null;
+  /** By cause, the stored problems, oldest first, and their public form once it was asked for. */
+  #groups: Map<string, { readonly members: Set<StoredProblem>; shown: Problem | null }> | null = null;
   #list: readonly Problem[] | null = null;
+  readonly #membersOf = new WeakMap<Problem, readonly StoredProblem[]>();
 
   constructor(core: DeviceCore) {
     this.#core = core;
-    core.problems.listeners.add((stored, isAdded) => {
-      this.#list = null;
-      if (isAdded) this.#byId?.set(stored.id, problemOf(core, stored));
-      else this.#byId?.delete(stored.id);
-    });
+    core.problems.listeners.add((stored, isAdded) => this.#note(stored, isAdded));
   }
 
   /** The same array until it changes. */
   get list(): readonly Problem[] {
-    this.#byId ??= new Map(this.#core.problems.all().map((stored) => [stored.id, problemOf(this.#core, stored)]));
-    this.#list ??= [...this.#byId.values()];
+    if (this.#groups === null) {
+      this.#groups = new Map();
+      for (const stored of this.#core.problems.all()) this.#note(stored, true);
+    }
+    this.#list ??= Array.from(this.#groups.values(), (group) => {
+      if (group.shown !== null) return group.shown;
+      const members = [...group.members].sort((a, b) => orderOf(a) - orderOf(b));
+      group.shown = problemOf(this.#core, members);
+      this.#membersOf.set(group.shown, members);
+      return group.shown;
+    });
     return this.#list;
+  }
+
+  /** The application may pass a copy of a problem, which stands for the listed one with its ID. */
+  dismiss(problems: readonly Problem[]): Promise<void> {
+    const membersOf = (it: Problem): readonly Seen[] =>
+      this.#membersOf.get(it) ?? this.#membersOf.get(this.list.find(({ id }) => id === it.id) ?? it) ?? [it];
+    return dismissProblems(this.#core, problems.flatMap(membersOf));
+  }
+
+  #note(stored: StoredProblem, isAdded: boolean): void {
+    this.#list = null;
+    if (this.#groups === null) return;
+    const cause = causeOf(stored);
+    const members = this.#groups.get(cause)?.members ?? new Set();
+    if (isAdded) members.add(stored);
+    else members.delete(stored);
+    if (members.size > 0) this.#groups.set(cause, { members, shown: null });
+    else this.#groups.delete(cause);
   }
 }
 
-function problemOf(core: DeviceCore, stored: StoredProblem): Problem {
-  const { id, kind, parts, wonBy = null, fields } = stored;
-  /** False if the problem was settled before, perhaps in another tab. */
-  const isOpen = async (): Promise<boolean> => {
-    await promised((done) => core.refresh(done));
-    return core.problems.has(id);
-  };
-  const dismiss = (): Promise<void> => dismissProblems(core, [id]);
+/** Patches of one key share a cause if they have lost to one write, or were made on one state and lack the permission. */
+function causeOf({ id, parts, message, wonAt, after }: StoredProblem): string {
+  // A hook judges each write by itself, whereas a permission is for the whole key.
+  const time = message.includes('may not write') ? after : wonAt;
+  const [first, second] = parts;
+  return time === undefined || second || !patchIn(first?.[1]) ? id : JSON.stringify([first?.[0], time, message]);
+}
+
+/** The JSON object of a patch without a condition; undefined for any other operation. */
+function patchIn(wire: WireOperation | undefined): string | undefined {
+  const operation = wire && fromWire(wire);
+  return operation?.kind === 'merge' && operation.expects === null && isPatch(operation)
+    ? objectIn(operation.value)
+    : undefined;
+}
+
+/** The order in which the writes of one cause were made. */
+function orderOf({ number, stamp = '' }: StoredProblem): number {
+  return number ?? Number.parseInt(stamp, 10);
+}
+
+/** The patches of one cause, shown as one. An application that reads only the first write of a problem then misses nothing. */
+function partsOf(members: readonly StoredProblem[]): StoredProblem['parts'] {
+  const parts = members.flatMap((it) => it.parts);
+  const [first] = parts;
+  if (!members[1] || !first) return parts;
+  const texts = parts.map(([, it]) => patchIn(it) as string);
+  return [[first[0], { ...first[1], value: texts.reduce(joinedPatch) } as WireOperation]];
+}
+
+async function writeAgain(core: DeviceCore, stored: StoredProblem): Promise<DeviceWrite> {
+  const { id, parts, stamp, rule, fields } = stored;
+  const [part] = parts;
+  if (stamp === undefined || part === undefined) return writeWire(core, parts, { settles: id });
+
+  // A put-if-absent that has lost some fields had created its record.
+  const [key, wire] = part;
+  const hadApplied = wire.kind === 'putIfAbsent' && rule === 'overwritten' && fields !== undefined;
+  const { operation, sawUpTo } = await repeating(core, key, hadApplied ? restoring(wire) : wire, stored);
+  return writeWire(core, [[key, toWire(operation)]], { settles: id, sawUpTo });
+}
+
+function problemOf(core: DeviceCore, members: readonly StoredProblem[]): Problem {
+  const stored = members[0] as StoredProblem;
+  const { id, kind, wonBy = null } = stored;
+  const parts = partsOf(members);
+  const fields = members.every((it) => it.fields) && [...new Set(members.flatMap((it) => it.fields ?? []))];
+  const dismiss = (): Promise<void> => dismissProblems(core, members);
   const retry = async (): Promise<DeviceWrite> => {
-    if (parts.length === 0 || !(await isOpen())) {
+    // Another tab may have settled the problem.
+    await promised((done) => core.refresh(done));
+    const open = members.filter((it) => core.problems.has(it.id));
+    if (parts.length === 0 || open.length === 0) {
       const why = parts.length === 0 ? 'the device no longer has the writes' : 'the problem was retried or dismissed';
       throw new BaristaError('ERR_GONE', why, { advice: 'Check the current values.' });
     }
     // The write comes first, so that an interruption loses nothing. It keeps its condition, or a failed booking would
     // take the room from its guest.
-    const write = await writeWire(core, parts, id);
+    const writes: DeviceWrite[] = [];
+    for (const member of open) writes.push(await writeAgain(core, member));
     await dismiss();
-    return write;
+    return writes.at(-1) as DeviceWrite;
   };
   let retried: Promise<DeviceWrite> | null = null;
   return {

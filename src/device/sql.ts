@@ -59,12 +59,14 @@ export function deleteBlobs(prefix: string): SqlCall {
 }
 
 /** The statements of a commit that follow `ADD_ENTRY`. */
-export function changesOf({ pages, dropPages, journalBefore, outboxUpTo }: StorageCommit): readonly SqlCall[] {
+export function changesOf(commit: StorageCommit): readonly SqlCall[] {
+  const { pages, dropPages, journalBefore, outboxUpTo, dropRecords = [] } = commit;
   return [
     ...pages.map((page): SqlCall => ['INSERT INTO pages VALUES (?, ?)', ...page]),
     ...dropPages.map((id): SqlCall => ['DELETE FROM pages WHERE id = ?', id]),
     ['DELETE FROM journal WHERE number < ?', journalBefore],
     ['DELETE FROM outbox WHERE number <= ?', outboxUpTo],
+    ...dropRecords.map((number): SqlCall => ['DELETE FROM outbox WHERE number = ?', number]),
   ];
 }
 

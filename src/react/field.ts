@@ -7,6 +7,8 @@ import { identityOf, type Maybe, useKey } from './live.js';
 export interface Writable<V> extends Queryable<V, unknown> {
   put(key: string, value: V): Promise<unknown>;
   merge(key: string, value: never, options: { readonly create: boolean }): Promise<unknown>;
+  /** A device has it. It drops an unsent keystroke that the next one overwrites. */
+  writeDraft?(key: string, value: never, field?: string): Promise<unknown>;
 }
 
 /** The declared properties of these types. An index signature, as in a loose schema, must not hide them. */
@@ -119,8 +121,13 @@ export function useField(
     if (stored != null) binding.type = typeof stored;
     // An edit must not recreate a part of a document that someone else has deleted.
     const create = data === undefined && error === null;
-    const write = (value: unknown): Promise<unknown> =>
-      field === undefined ? collection.put(key, value) : collection.merge(key, { [field]: value } as never, { create });
+    const write = (value: unknown): Promise<unknown> => {
+      if (collection.writeDraft && (field === undefined || !create))
+        return collection.writeDraft(key, value as never, field);
+      return field === undefined
+        ? collection.put(key, value)
+        : collection.merge(key, { [field]: value } as never, { create });
+    };
     // Input methods produce full-width digits. An input of type number reports a text such as "-" as empty.
     const digits = edit.text.normalize('NFKC').trim();
     const number = digits ? Number(digits) : field === undefined || target.validity?.badInput ? Number.NaN : null;

@@ -36,13 +36,15 @@ export class MemoryDeviceStorage implements DeviceStorage {
     return ids.map((id) => this.#pages.get(id));
   }
 
-  async commit({ sequence, entry, pages, dropPages, journalBefore, outboxUpTo }: StorageCommit): Promise<boolean> {
+  async commit(commit: StorageCommit): Promise<boolean> {
+    const { sequence, entry, pages, dropPages, journalBefore, outboxUpTo, dropRecords = [] } = commit;
     if (this.#journal.has(sequence)) return false;
     this.#journal.set(sequence, entry);
     for (const [id, text] of pages) this.#pages.set(id, text);
     for (const id of dropPages) this.#pages.delete(id);
     deleteWhere(this.#journal, (number) => number < journalBefore);
     deleteWhere(this.#outbox, (number) => number <= outboxUpTo);
+    for (const number of dropRecords) this.#outbox.delete(number);
     return true;
   }
 

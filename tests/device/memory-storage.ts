@@ -22,7 +22,7 @@ export function memoryStorage(data = emptyData()) {
       storage.pagesRead += ids.length;
       return ids.map((id) => data.pages.get(id));
     },
-    async commit({ sequence, entry, pages, dropPages, journalBefore, outboxUpTo }) {
+    async commit({ sequence, entry, pages, dropPages, journalBefore, outboxUpTo, dropRecords = [] }) {
       if (storage.fails) throw storage.fails;
       if (data.journal.has(sequence)) return false;
       data.journal.set(sequence, entry);
@@ -30,6 +30,7 @@ export function memoryStorage(data = emptyData()) {
       for (const id of dropPages) data.pages.delete(id);
       for (const number of data.journal.keys()) if (number < journalBefore) data.journal.delete(number);
       for (const number of data.outbox.keys()) if (number <= outboxUpTo) data.outbox.delete(number);
+      for (const number of dropRecords) data.outbox.delete(number);
       return true;
     },
     async destroy() {

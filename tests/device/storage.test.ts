@@ -38,6 +38,15 @@ test('the files of a storage keep no trace of deleted pages and journal entries'
   await storage.close();
 });
 
+test('a commit deletes the drafts that it names, and no other record', async () => {
+  const storage = new DirectoryStorage(temporary());
+  for (const record of ['a', 'b', 'c']) await storage.append(record);
+  const none = { pages: [], dropPages: [], journalBefore: 0, outboxUpTo: 0 };
+  await storage.commit({ ...none, sequence: 1, entry: '', dropRecords: [2] });
+  expect((await storage.load(0, 0)).outbox.map(([, record]) => record)).toEqual(['a', 'c']);
+  await storage.close();
+});
+
 test.runIf(process.platform === 'linux')(
   'a closed storage has no open file, which Windows could not delete',
   async () => {

@@ -60,8 +60,6 @@ export async function openCafe(waiter, open = openDevice) {
         return { items: Object.fromEntries([...added, ...removed.map(([itemId]) => [itemId, null])]) };
       }),
 
-    note: (id, note) => edit(id, (order) => note !== order.note && { note }),
-
     // A delete would also discard what another waiter has added or been paid meanwhile.
     cancel: (id) =>
       edit(id, (order) => ({

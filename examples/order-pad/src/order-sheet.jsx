@@ -1,12 +1,12 @@
-import { useKey, useQuery } from 'barista/react';
-import { useEffect, useRef, useState } from 'react';
+import { useField, useKey, useQuery } from 'barista/react';
+import { useEffect, useRef } from 'react';
 import { isOpen as isOpenOrder, linesOf, money, totalOf } from './cafe.js';
 
 /** Edits one order. Each change is saved at once, and the changes of other waiters appear as they arrive. */
 export function OrderSheet({ cafe, id, onClose, onGone, children }) {
   const { data: order, loading } = useKey(cafe.orders, id);
   const { data: menu = [] } = useQuery(cafe.menu, { index: 'position' });
-  const [draft, setDraft] = useState(null);
+  const note = useField(cafe.orders, id, { field: 'note' });
   const dialog = useRef(null);
   const isOpen = order !== undefined && isOpenOrder(order);
 
@@ -21,15 +21,10 @@ export function OrderSheet({ cafe, id, onClose, onGone, children }) {
     onClose();
   });
 
-  const saveNote = async () => {
-    if (draft === null) return;
-    await cafe.note(id, draft.trim());
-    setDraft((current) => (current === draft ? null : current));
-  };
   const total = isOpen ? totalOf(order) : 0;
 
   return (
-    <dialog ref={dialog} aria-labelledby="table" onCancel={saveNote} onClose={onClose}>
+    <dialog ref={dialog} aria-labelledby="table" onClose={onClose}>
       {isOpen && (
         <>
           <form method="dialog" className="title">
@@ -62,14 +57,9 @@ export function OrderSheet({ cafe, id, onClose, onGone, children }) {
           </ul>
           <label>
             Note
-            <input
-              value={draft ?? order.note}
-              maxLength={200}
-              onChange={(event) => setDraft(event.target.value)}
-              onBlur={saveNote}
-              onKeyDown={(event) => event.key === 'Enter' && saveNote()}
-            />
+            <input maxLength={200} {...note.props} />
           </label>
+          {note.error && <p role="alert">{note.error.message}</p>}
           <button type="button" className="primary" onClick={() => (total > 0 ? cafe.pay(id) : cafe.cancel(id))}>
             {total > 0 ? `Take payment · ${money(total)}` : 'Cancel order'}
           </button>

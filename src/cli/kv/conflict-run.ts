@@ -1,5 +1,7 @@
 import { describeNoEffect } from '../../../master/output/format.js';
+import { lossyTextOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
+import { printable } from '../../base/printable.js';
 import {
   binary,
   type Client,
@@ -65,6 +67,12 @@ export async function resolve(request: ClientRequest, { kind, key, stamp }: Reso
   const session = resolvingSession(client, request);
   const write = await (kind === 'restore' ? session.restore(key, stamp) : session.dismiss(key, stamp));
   if (write.kind === 'missing') throw missingWritesError(write);
+  if (write.undone !== undefined) {
+    const { stamp: later, value } = write.undone;
+    process.stderr.write(
+      `barista: this replaces the later write ${nameStamp(later)}: ${printable(JSON.stringify(lossyTextOf(value)))}\n`,
+    );
+  }
   // The write is made, so a failure to learn its effect must not fail the command.
   const effect = kind === 'restore' ? await write.effect().catch(() => null) : null;
   if (effect?.kind === 'no-effect' && effect.rule === 'inapplicable')

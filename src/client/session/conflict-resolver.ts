@@ -1,12 +1,18 @@
+import { sameBytes } from '../../base/byte-codec.js';
+import type { Conflict } from '../../kv/core/messages/conflict.js';
 import type { Gap } from '../../kv/core/messages/gap.js';
 import type { HistoryReply } from '../../kv/core/messages/history.js';
+import type { ReadReply } from '../../kv/core/messages/messages.js';
+import type { MissingReply } from '../../kv/core/messages/missing.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
+import { hasSameStamp } from '../../kv/core/model/write.js';
 import type { Session as Needs } from '../../kv/core/sessions/session.js';
-import type { KvOperation } from '../../kv/machine/kv.js';
-import { accumulates } from '../../kv/machine/kv-restoring.js';
+import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
+import { isPatch } from '../../kv/machine/kv-conflicts.js';
+import { accumulates, onlyLost } from '../../kv/machine/kv-restoring.js';
 import { checkOptions, checkText, Deadline, withValidator } from './arguments.js';
-import { recordNamed } from './bookkeeping.js';
-import type { CallOptions, ConflictSelection, Dismissed, LoserName, Stamp, Write } from './calls.js';
+import { recordNamed, trackGet } from './bookkeeping.js';
+import type { AcceptedWrite, CallOptions, ConflictSelection, Dismissed, LoserName, Stamp, Write } from './calls.js';
 import { CONFLICTS_PAGE } from './limits.js';
 import { CALL_OPTIONS } from './option-names.js';
 import { served } from './session-collection.js';
@@ -48,7 +54,7 @@ export class ConflictResolver<V> {
       };
       return pagesOf(askForGapsToo, { kind: 'start' });
     };
-    const inFull = ({ key, lost }: LoserName): LoserName => ({ key: hidden + key, lost });
+    const inFull = (loser: LoserName): LoserName => ({ ...loser, key: hidden + loser.key });
     const pages =
       Symbol.iterator in selection
         ? listedOf(checkedLosers(selection).map(inFull), pagesUnder)
@@ -78,15 +84,23 @@ export class ConflictResolver<V> {
     );
     if (reply.kind === 'missing') return { ...refusedFor(missingOf(reply)), key };
 
-    const operation = (call === 'restore' ? restoring : dismissing)(reply, key, only);
+    const whole = (call === 'restore' ? restoring : dismissing)(reply, key, only);
     const fate = (reply.writes[0] ?? reply.base)?.fate;
     // The session must know the winner, so that the new write is ordered after it, wherever it is accepted.
     const known = fate !== undefined && 'by' in fate && fate.by !== null ? [only, fate.by.stamp] : [only];
     recordNamed(this.#needs, key, known, reply.gaps);
-    deadline.check(call);
-    const limits = { ...options, timeoutMs: deadline.leftMs };
+    const left = (): CallOptions => {
+      deadline.check(call);
+      return { ...options, timeoutMs: deadline.leftMs };
+    };
+    const isReplacing = call === 'restore' && (kvMachine.isBlind(whole) || isPatch(whole));
+    const narrowed = isReplacing ? await this.#narrowed(key, only, whole, left) : { operation: whole };
+    if ('missing' in narrowed) return { ...refusedFor(missingOf(narrowed)), key };
+    const { operation, undone } = narrowed;
+    const limits = left();
     const write = await this.#writer.write(key, withValidator(this.#codec, operation), limits);
-    if (write.kind === 'missing' || !accumulates(operation)) return write;
+    if (write.kind === 'missing') return write;
+    if (!accumulates(operation)) return undone === undefined ? write : { undone, ...write };
 
     // The dismissal keeps anyone from restoring the write again. If it fails, an error would only invite that.
     const effect = await write.effect(limits).catch(() => null);
@@ -94,6 +108,43 @@ export class ConflictResolver<V> {
       await this.#writer.write(key, dismissing(reply, key, only), limits).catch(() => null);
     return write;
   }
+
+  /** Reduces a put or patch to the fields that its conflict lists. Any other write replaces the current value. */
+  async #narrowed(
+    key: string,
+    lost: Stamp,
+    whole: KvOperation,
+    limits: () => CallOptions,
+  ): Promise<Narrowed | MissingReply> {
+    const conflict = await this.#conflictOf(key, lost, limits);
+    if (conflict === undefined) return { operation: whole };
+    const { request, record } = trackGet(this.#needs, key);
+    const current = await this.#requests.serve<ReadReply<Uint8Array>>('restore', limits(), (connection, ms, done) =>
+      connection.read(request, ms, done),
+    );
+    if (current.kind === 'missing') return current;
+    record(current);
+    if (current.kind === 'absent') return { operation: whole };
+
+    const { fields, winner } = conflict;
+    const operation = onlyLost(whole, fields, current.value);
+    if (operation !== null) return { operation };
+    const isLater = winner !== null && current.stamp.acceptTime > winner.stamp.acceptTime;
+    const isSame = whole.kind === 'put' && sameBytes(whole.value, current.value);
+    return { operation: whole, ...(isLater && !isSame && { undone: { stamp: current.stamp, value: current.value } }) };
+  }
+
+  async #conflictOf(key: string, lost: Stamp, limits: () => CallOptions): Promise<Conflict<KvOperation> | undefined> {
+    for await (const { conflicts } of pagesOf(conflictPages(this.#requests, key, limits()), { kind: 'start' })) {
+      const found = conflicts.find((it) => it.key === key && hasSameStamp(it.lost.stamp, lost));
+      if (found !== undefined) return found;
+    }
+    return undefined;
+  }
+}
+
+interface Narrowed extends Pick<AcceptedWrite, 'undone'> {
+  readonly operation: KvOperation;
 }
 
 /** Returns the function that requests each page of the conflicts under `prefix`. */

@@ -42,7 +42,8 @@ export function checkedLosers(conflicts: Iterable<LoserName>): readonly LoserNam
         'dismiss takes conflicts as `conflicts` lists them, each with `key` and `lost`',
       );
     checkText(conflict.key);
-    return { key: conflict.key, lost: { stamp: checkedStamp(conflict.lost?.stamp, 'lost.stamp must be a stamp') } };
+    const lost = { stamp: checkedStamp(conflict.lost?.stamp, 'lost.stamp must be a stamp') };
+    return { key: conflict.key, lost, ...(Array.isArray(conflict.fields) && { fields: conflict.fields }) };
   });
 }
 
@@ -59,12 +60,17 @@ export async function* listedOf(
   pagesUnder: (prefix: string) => AsyncIterable<Page>,
 ): AsyncGenerator<Page, undefined> {
   const nameOf = ({ key, lost }: LoserName): string => nameWrite({ key, ...lost.stamp });
-  const wanted = new Set(conflicts.map(nameOf));
+  const wanted = new Map(conflicts.map((it) => [nameOf(it), it.fields]));
   const keys = [...new Set(conflicts.map(({ key }) => key))];
   const listed: LoserName[] = [];
   const search = async (key: string): Promise<void> => {
-    for await (const page of pagesUnder(key))
-      for (const { key, lost } of page.conflicts) if (wanted.delete(nameOf({ key, lost }))) listed.push({ key, lost });
+    for await (const page of pagesUnder(key)) {
+      for (const { key, lost, fields = [] } of page.conflicts) {
+        const seen = wanted.get(nameOf({ key, lost })) ?? fields;
+        // A write that has lost a further field since the program listed it stays listed.
+        if (wanted.delete(nameOf({ key, lost })) && fields.every((it) => seen.includes(it))) listed.push({ key, lost });
+      }
+    }
   };
   const searchEach = async (): Promise<void> => {
     for (let at = 0; at < keys.length && wanted.size > 0; at += REQUESTS_MAX)

@@ -153,7 +153,9 @@ function lifetimeOf({ expires }: Stored): string {
 }
 
 /** Says what a restore does to the key. */
-function effectOf({ loser, current, isReplacing }: ConflictRow): string {
+function effectOf({ loser, current, fields, isReplacing }: ConflictRow): string {
+  const isByField = fields !== null && current !== null && loser.ttlMs === null && current.expires == null;
+  if (isByField) return 'This writes the fields that lost, and keeps the others.';
   if (!isReplacing) return 'The operation is applied to the current value, which keeps its time to live.';
   if (loser.value === null) return 'This deletes the key.';
   const write = current === null ? 'This creates the key' : 'This replaces the current value';

@@ -1,7 +1,7 @@
 import { isBlob } from '../../attachments/blobs.js';
 import { type AttachmentSource, BLOCK_BYTES, blocksOf, Hasher, hexOf } from '../../attachments/hashing.js';
-import { type AttachmentReference, checkedType, REFERENCES } from '../../attachments/reference.js';
-import { textOf } from '../../base/byte-codec.js';
+import { type AttachmentReference, checkedType, REFERENCES, referenceIn } from '../../attachments/reference.js';
+import { bytesOf, textOf } from '../../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { fail, promised, succeed } from '../../base/outcome.js';
 import { checkedMs, checkOptions, fullKey } from '../../client/session/arguments.js';
@@ -159,7 +159,8 @@ class Transfers implements AttachmentModule {
   under(prefix: string): DeviceAttachments {
     const references = this.#parts.device.collection(prefix, REFERENCES);
     const { ledger } = this.#contents;
-    const open: DeviceAttachments['open'] = (key, reference) => this.#reader.open(fullKey(prefix, key), reference);
+    const open: DeviceAttachments['open'] = (key, reference) =>
+      this.#reader.open(fullKey(prefix, key), checkedReference(reference));
     const uploadsOn = (key: string): Entry[] => ledger.onKey(fullKey(prefix, key)).filter(isUpload);
     return {
       prefix,
@@ -378,4 +379,15 @@ class Transfers implements AttachmentModule {
 
 function referenceOf({ hash, size, type }: Held): AttachmentReference {
   return { hash, size, type: checkedType(type) };
+}
+
+/** The write of a problem has a reference as it is stored. */
+function checkedReference(given: Parameters<DeviceAttachments['open']>[1]): AttachmentReference {
+  const isStored = typeof given === 'string' || given instanceof Uint8Array;
+  if (!isStored && typeof given?.hash === 'string') return given;
+  const stored =
+    given instanceof Uint8Array ? given : bytesOf(typeof given === 'string' ? given : (JSON.stringify(given) ?? ''));
+  const reference = referenceIn(stored);
+  if (reference !== null) return reference;
+  throw new BaristaError('ERR_OPTION', "open takes the reference of an attachment, or the value of a problem's write");
 }

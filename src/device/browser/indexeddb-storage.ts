@@ -87,6 +87,7 @@ export class IndexedDbStorage implements DeviceStorage {
         for (const id of dropPages) store('pages').delete(id);
         store('journal').delete(IDBKeyRange.upperBound(Math.min(journalBefore, sequence), true));
         store('outbox').delete(IDBKeyRange.upperBound(outboxUpTo));
+        for (const number of commit.dropRecords ?? []) store('outbox').delete(number);
         return [...pages.map(([id, text]) => store('pages').put(text, id)), store('journal').add(entry, sequence)];
       });
       this.#failedCommits = 0;

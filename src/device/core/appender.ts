@@ -1,16 +1,15 @@
 import { WRITER_DIGITS } from '../../base/device-id.js';
 import { BaristaError } from '../../base/errors.js';
-import { leavesOf } from '../../base/fields.js';
 import { type Done, succeed } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
 import { runTask, type Task, TaskQueue, until } from '../../base/task.js';
-import { digestAt, documentFor, editOf } from '../../kv/machine/kv-edits.js';
-import { HAD_FIELDS_MAX, SEEN_MAX, WRITE_LENGTH_MAX } from '../protocol/limits.js';
+import { SEEN_MAX, WRITE_LENGTH_MAX } from '../protocol/limits.js';
 import type { Part } from '../protocol/messages.js';
-import { fromData, fromWire } from '../protocol/values.js';
-import { FORMAT, isLoaded, randomHex } from './meta.js';
+import { FORMAT, randomHex } from './meta.js';
 import type { OutboxRecord, UnstoredWrite } from './outbox.js';
+import { described } from './part-edits.js';
 import type { Store } from './store.js';
+import type { View } from './view.js';
 
 /** The most pending writes, and their total length as JSON. Further writes are rejected. */
 const PENDING_MAX = 100_000;
@@ -22,12 +21,14 @@ export class Appender {
   count = 0;
   readonly #store: Store;
   readonly #random: Random;
+  readonly #view: () => View;
   readonly #queue = new TaskQueue();
   /** The number and total length of the records that the storage is appending. */
   readonly #inFlight = { count: 0, length: 0 };
   #hasWriter = false;
 
-  constructor(store: Store, random: Random) {
+  constructor(store: Store, random: Random, view: () => View) {
+    this.#view = view;
     this.#store = store;
     this.#random = random;
   }
@@ -63,8 +64,9 @@ export class Appender {
     const writer = this.#hasWriter ? undefined : randomHex(this.#random, WRITER_DIGITS);
     const record = { ...(yield* store.read(() => this.#recordOf(write, offset))), writer };
     // The digests are optional, and must not make a write too long.
-    if (record.had && JSON.stringify(record).length > WRITE_LENGTH_MAX) record.had = undefined;
-    const text = JSON.stringify(record);
+    let text = JSON.stringify(record);
+    if (text.length > WRITE_LENGTH_MAX)
+      text = JSON.stringify(Object.assign(record, { had: undefined, edits: undefined }));
     if (text.length > WRITE_LENGTH_MAX) {
       throw new BaristaError('ERR_BATCH', `the write takes ${text.length} characters as JSON`, { advice: 'Split it.' });
     }
@@ -89,29 +91,31 @@ export class Appender {
     });
   }
 
-  #recordOf({ tag, at, parts: shown, settles }: UnstoredWrite, offset: number): OutboxRecord {
+  #recordOf({ tag, at, parts: shown, notes }: UnstoredWrite, offset: number): OutboxRecord {
+    const { sawUpTo = Number.POSITIVE_INFINITY, ...stored } = notes;
     const { pages, meta } = this.#store;
     if (shown.length > 1) pages.need(shown.map(([key]) => key));
-    const parts = shown.map(([key, { operation }]): Part => [key, operation, pages.get(key)?.[2] ?? 0]);
+    const parts = shown.map(
+      ([key, { operation }]): Part => [key, operation, Math.min(pages.get(key)?.[2] ?? 0, sawUpTo)],
+    );
     const seen = [...(meta.cursor?.seen ?? [])].sort((a, b) => b[1] - a[1]).slice(0, SEEN_MAX);
     const overwrites = parts.some(([, { kind }, saw]) => saw > 0 && ['put', 'delete', 'merge'].includes(kind));
     // A time before the last contact shows that the clock was reset, so the time is estimated when the write is sent.
     const made = meta.contact > 0 && at + offset >= meta.contact - 1_000 ? at + offset : 0;
-    const digests = parts.map((part) => this.#digestsOf(part));
-    const had = digests.some((it) => it.length > 0) ? digests : undefined;
-    return { tag, made, at, after: seen[0]?.[1] ?? 0, seen: overwrites ? seen : undefined, parts, had, settles };
-  }
-
-  /** See `PushedWrite.had`. */
-  #digestsOf([key, wire]: Part): readonly number[] {
-    const { pages, meta } = this.#store;
-    if (!(wire.kind === 'merge' || 'member' in wire) || !isLoaded(meta, key)) return [];
-    const operation = fromWire(wire);
-    const fields = leavesOf(editOf(operation));
-    if (fields.length === 0 || fields.length > HAD_FIELDS_MAX) return [];
-
-    const entry = pages.get(key);
-    const document = entry && documentFor(operation, entry, () => fromData(entry[1]));
-    return fields.map((field) => digestAt(document, field));
+    // A write that disowns the device's state must not be compared with it.
+    const compared = (notes.sawUpTo ? [] : shown).map(([key, part]) => described(this.#store, this.#view(), key, part));
+    const had = compared.some((it) => it.had.length > 0) ? compared.map((it) => it.had) : undefined;
+    const edits = compared.some((it) => it.edit !== null) ? compared.map((it) => it.edit) : undefined;
+    return {
+      tag,
+      made,
+      at,
+      after: seen[0]?.[1] ?? 0,
+      seen: overwrites ? seen : undefined,
+      parts,
+      had,
+      edits,
+      ...stored,
+    };
   }
 }

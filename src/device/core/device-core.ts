@@ -7,11 +7,12 @@ import type { Procedures } from '../../kv/machine/procedures.js';
 import type { Answers, Dial, Request } from '../protocol/messages.js';
 import { Appender } from './appender.js';
 import { Download, type DownloadProgress } from './download.js';
+import { Drafts } from './drafts.js';
 import { type FollowMode, followed } from './following.js';
 import type { Update } from './journal.js';
 import { Link } from './link.js';
 import { type Meta, settledOf } from './meta.js';
-import type { Outbox, Parts, PendingPart } from './outbox.js';
+import type { Outbox, Parts, PendingPart, WriteNotes } from './outbox.js';
 import type { ProblemList, StoredProblem } from './problem-list.js';
 import { ServerClock } from './server-clock.js';
 import type { StoragePort } from './storage.js';
@@ -20,7 +21,11 @@ import { behindError, type SyncContext, SyncSession } from './sync-session.js';
 import { View } from './view.js';
 import { remembered } from './writers.js';
 
-export type { Parts };
+export type { Parts, WriteNotes };
+
+/** Overwritten drafts are dropped once this many writes have been added, or this long after the first of them. */
+const DRAFTS_DUE = 8;
+const DRAFTS_DUE_MS = 1_000;
 
 export type PartCheck = (view: View, at: number, number: number) => void;
 
@@ -83,6 +88,9 @@ export class DeviceCore {
   /** The state of the leader's connection, while another instance leads. */
   #shared = CONNECTING;
   #closed: BaristaError | null = null;
+  /** The last write that was examined for drafts, and the timer of the next search. */
+  #examined = 0;
+  #dropTimer: Cancel | null = null;
 
   constructor(options: CoreOptions) {
     this.#options = options;
@@ -90,6 +98,7 @@ export class DeviceCore {
       changed: (keys) => {
         this.#serverClock.check();
         this.#session?.stored();
+        this.#dropDraftsSoon();
         this.#emit({ kind: 'data', keys });
         if (store.meta === this.#announced) return;
         this.#announced = store.meta;
@@ -113,11 +122,12 @@ export class DeviceCore {
       return this.#session;
     };
     this.#store = store;
-    this.#appender = new Appender(store, options.random);
+    this.#appender = new Appender(store, options.random, () => this.#view());
     this.#link = new Link({ ...options, begin, changed });
     const shared = {
       link: this.#link,
       download: new Download(store, options.clock),
+      drafts: new Drafts(store),
       steps: new TaskQueue(),
       serverClock: this.#serverClock,
       sentUpTo: 0,
@@ -201,6 +211,7 @@ export class DeviceCore {
   lead(isLeader: boolean): void {
     if (isLeader === this.#isLeader || this.#closed !== null) return;
     this.#isLeader = isLeader;
+    if (isLeader) this.#sync.drafts.keep();
     this.#link.want(isLeader);
   }
 
@@ -252,9 +263,9 @@ export class DeviceCore {
    * the write at once, and drops it if it cannot be stored, or if `check` throws for one of its parts. That receives the
    * part's position, and the number under which the view shows it. Of the writes with one `settles`, only the first counts.
    */
-  write(parts: Parts, done: Done<number>, check?: PartCheck, settles?: string): void {
+  write(parts: Parts, done: Done<number>, check?: PartCheck, notes?: WriteNotes): void {
     if (this.#closed !== null) return done(fail(this.#closed));
-    const write = this.#store.show(parts, Math.floor(this.#options.clock.now()), settles);
+    const write = this.#store.show(parts, Math.floor(this.#options.clock.now()), notes);
     const checkAll = (): void => {
       if (check) for (const [at, [, { number }]] of write.parts.entries()) check(this.#view(), at, number);
     };
@@ -312,6 +323,7 @@ export class DeviceCore {
     const { code, message, advice } = error;
     this.#shared = { link: 'offline', server: null, error: { code, message, advice }, caughtUp: false };
     this.#link.close(error);
+    this.#dropTimer?.();
     this.#emit({ kind: 'closed' });
     for (const listener of this.#commitListeners) listener();
     this.#listeners.clear();
@@ -320,6 +332,24 @@ export class DeviceCore {
   #view(): View {
     const { procedures, clock } = this.#options;
     return new View(this.#store, procedures, clock.now(), this.#serverClock.offset);
+  }
+
+  /** The tab that syncs drops the drafts of all tabs. If that fails, it tries again before it sends them. */
+  #dropDraftsSoon(): void {
+    const { outbox } = this.#store;
+    const { drafts } = this.#sync;
+    const last = outbox.find(outbox.highest);
+    if (!this.#isLeader || this.#closed || !last?.draft || last.number === this.#examined) return;
+
+    const drop = (): void => {
+      this.#dropTimer?.();
+      this.#dropTimer = null;
+      this.#examined = this.outbox.highest;
+      const decide = (): Update | null => (this.#isLeader ? drafts.dropping() : null);
+      if (decide()) this.#update(() => undefined, decide);
+    };
+    if (Math.abs(last.number - this.#examined) >= DRAFTS_DUE) drop();
+    else this.#dropTimer ??= this.#options.timers.after(DRAFTS_DUE_MS, drop);
   }
 
   #timeJumped(isGuess: boolean): void {

@@ -39,7 +39,9 @@ export function doubtOfCopy(store: Store, mark: Mark, sentUpTo: number): Doubt |
   const before = nextWriter?.[1] ?? Number.POSITIVE_INFINITY;
   // A server that is far behind may have the mark of a write that has left the outbox, so that no tag is left to compare.
   // That is no sign of a copy, unless the device had begun another writer by that number.
-  if (ownTag === undefined && mark.number <= meta.trimmed && mark.number < before) return null;
+  // The same holds for a draft that the device has dropped, and a copy of its storage has sent.
+  const hasLeft = mark.number <= meta.trimmed || outbox.after(mark.number, 1)[0]?.draft !== undefined;
+  if (ownTag === undefined && hasLeft && mark.number < before) return null;
   return {
     message: 'the device was copied or restored, and its copy may have sent the write',
     before,

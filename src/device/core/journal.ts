@@ -17,6 +17,8 @@ export interface JournalEntry {
   readonly meta: Partial<Meta>;
   readonly changes?: readonly Change[];
   readonly problems?: ProblemChanges;
+  /** The numbers of the drafts that this commit has deleted from the outbox. */
+  readonly dropped?: readonly number[];
   readonly pages?: readonly PageName[];
   /** In a checkpoint, the hash of the entry before it. */
   readonly follows?: number;
@@ -36,6 +38,8 @@ export interface Update {
   /** Problems to list, and the IDs of those to remove. */
   readonly problems?: readonly StoredProblem[];
   readonly dismissed?: readonly string[];
+  /** The numbers of the drafts to delete from the outbox. */
+  readonly dropped?: readonly number[];
   /** Further changes of an incomplete download. */
   readonly partial?: readonly Change[];
 }
@@ -81,7 +85,8 @@ export function plan(state: Planned, update: Update, { text, age }: Last, newId:
   const isDue = age >= JOURNAL_MAX || isEmptied || state.meta.format !== FORMAT;
   const { added, ...keys } = planKeys(state, update, isDue, newId);
   const changesProblems = problems.added.length + problems.removed.length > 0;
-  let entry: JournalEntry = { meta, ...keys, ...(changesProblems && { problems }) };
+  const { dropped } = update;
+  let entry: JournalEntry = { meta, ...keys, ...(changesProblems && { problems }), ...(dropped && { dropped }) };
   if (keys.pages !== undefined) {
     const paged = state.problems.paged(problems, newId);
     const kept = new Set(paged.pages.map(([, id]) => id));

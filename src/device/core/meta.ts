@@ -46,6 +46,8 @@ export interface Meta {
   readonly stable: readonly (readonly [number: number, at: number])[];
   /** The refused writes in the outbox. A server that lacks their numbers gets them without their operations. */
   readonly refusals: readonly NumberRange[];
+  /** The drafts up to this number may have been sent (drafts.ts). It never falls. Absent: none. */
+  readonly sendable?: number;
   /**
    * The writes up to this number have left the outbox. It never falls, and advances only over settled writes. It exceeds
    * `settledOf` if the mark has fallen since.

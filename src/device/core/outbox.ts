@@ -15,12 +15,21 @@ const RETAINED_LENGTH_MAX = 16 * 1024 * 1024;
 
 export type Parts = readonly (readonly [key: string, operation: WireOperation])[];
 
+/** What a write says besides its operations. */
+export interface WriteNotes extends Pick<PushedWrite, 'settles' | 'covers'> {
+  /** Set in a draft: its field, which is the same text in each draft that overwrites it (drafts.ts). */
+  readonly draft?: string | undefined;
+  /** The write has not seen the changes of its keys after this accept time, so those that it overwrites are listed. */
+  readonly sawUpTo?: number | undefined;
+}
+
 /** A record of the outbox. `made` is corrected by the offset of that time, and `at` is the device's own clock. */
-export type OutboxRecord = Pick<PushedWrite, 'tag' | 'made' | 'after' | 'seen' | 'parts' | 'had' | 'settles'> & {
-  readonly at: number;
-  /** Set in the first write of an opened device: the writer of this record and the later ones (writers.ts). */
-  readonly writer?: string | undefined;
-};
+export type OutboxRecord = Pick<PushedWrite, 'tag' | 'made' | 'after' | 'seen' | 'parts' | 'had' | 'edits'> &
+  Omit<WriteNotes, 'sawUpTo'> & {
+    readonly at: number;
+    /** Set in the first write of an opened device: the writer of this record and the later ones (writers.ts). */
+    readonly writer?: string | undefined;
+  };
 
 export interface QueuedWrite extends OutboxRecord {
   readonly number: number;
@@ -29,7 +38,8 @@ export interface QueuedWrite extends OutboxRecord {
 }
 
 /** A write that the view shows while the storage flushes it. */
-export interface UnstoredWrite extends Pick<OutboxRecord, 'tag' | 'at' | 'settles'> {
+export interface UnstoredWrite extends Pick<OutboxRecord, 'tag' | 'at'> {
+  readonly notes: WriteNotes;
   readonly parts: readonly (readonly [key: string, part: PendingPart])[];
 }
 
@@ -47,7 +57,7 @@ export class Outbox {
   readonly #unstored: Map<number, UnstoredWrite>;
   /** The number of the last shown write. It is above `NUMBER_MAX`, so that unstored writes follow all stored ones. */
   #provisional: number;
-  /** In strictly ascending order of their numbers, which may have gaps. Only settled writes leave, from the front. */
+  /** In strictly ascending order of their numbers, which may have gaps. Settled writes leave from the front, and drafts anywhere. */
   #writes: QueuedWrite[] = [];
   /** The highest number that is not pending. It falls with the mark. */
   #settled = 0;
@@ -88,14 +98,14 @@ export class Outbox {
   }
 
   /** Shows a write until it is added, or withdrawn. */
-  show(operations: Parts, at: number, drawTag: () => number, settles?: string): UnstoredWrite {
+  show(operations: Parts, at: number, drawTag: () => number, notes: WriteNotes = {}): UnstoredWrite {
     let tag = drawTag();
     while (this.#unstored.has(tag)) tag = drawTag();
     const number = ++this.#provisional;
     const write = {
       tag,
       at,
-      settles,
+      notes,
       parts: operations.map(([key, operation]) => [key, { number, operation }] as const),
     };
     this.#unstored.set(tag, write);
@@ -144,6 +154,15 @@ export class Outbox {
     if (shown?.at === at) this.withdraw(shown, changed);
     if (number > this.#settled) this.#index(write, changed);
     if (this.#unstored.size > 0) this.pendingOn.invalidateReading(changed);
+  }
+
+  /** Removes pending drafts that later ones overwrite. */
+  drop(numbers: readonly number[]): void {
+    for (const { number, parts, length } of numbers.flatMap((it) => this.find(it) ?? [])) {
+      this.#writes.splice(countUpTo(this.#writes, number) - 1, 1);
+      this.pendingLength -= length;
+      for (const [key] of parts) this.pendingOn.remove(key, { number }, true);
+    }
   }
 
   /** Makes the writes after the mark the pending ones, and forgets those that are trimmed. */

@@ -23,7 +23,8 @@ export interface Preview {
 
 export interface KeyWrites {
   readonly parts: PendingPart[];
-  preview: Preview | null;
+  /** The latest preview, and one that follows it. A new write is compared with the value before it, which a read may have passed. */
+  previews: [latest: Preview | null, earlier: Preview | null];
 }
 
 /** The pending operations on each key, in order. */
@@ -69,13 +70,13 @@ export class PendingKeys {
   add(key: string, part: PendingPart): void {
     let writes = this.#byKey.get(key);
     if (writes === undefined) {
-      writes = { parts: [], preview: null };
+      writes = { parts: [], previews: [null, null] };
       this.#byKey.set(key, writes);
       this.#sorted.set(key, null);
     }
     const at = countUpTo(writes.parts, part.number);
     // Another tab's write precedes those that this tab has not stored yet.
-    if (at < writes.parts.length) writes.preview = null;
+    if (at < writes.parts.length) writes.previews = [null, null];
     writes.parts.splice(at, 0, part);
     if (part.operation.kind === 'merge' && part.operation.reads?.length) this.#reading.add(key);
   }
@@ -90,10 +91,13 @@ export class PendingKeys {
     return hasMoved;
   }
 
-  remove(key: string, part: PendingPart): void {
+  /** The previews stay if a later operation overwrites this one. */
+  remove(key: string, { number }: Pick<PendingPart, 'number'>, isOverwritten = false): void {
     const writes = this.#byKey.get(key) as KeyWrites;
-    writes.parts.splice(countUpTo(writes.parts, part.number) - 1, 1);
-    writes.preview = null;
+    const at = countUpTo(writes.parts, number) - 1;
+    writes.parts.splice(at, 1);
+    if (!isOverwritten) writes.previews = [null, null];
+    for (const preview of writes.previews) if (preview !== null && preview.count > at) preview.count -= 1;
     if (writes.parts.length === 0) this.#delete(key);
   }
 
@@ -101,20 +105,22 @@ export class PendingKeys {
   settle(key: string, number: number): void {
     const writes = this.#byKey.get(key);
     if (writes === undefined) return;
-    const { parts, preview } = writes;
+    const { parts, previews } = writes;
     const settled = parts.splice(0, countUpTo(parts, number));
     if (parts.length === 0) this.#delete(key);
-    else if (preview === null || preview.count <= settled.length) writes.preview = null;
-    else {
-      preview.count -= settled.length;
-      preview.settled = preview.settled.concat(settled);
+    for (const [at, preview] of previews.entries()) {
+      if (preview === null || preview.count <= settled.length) previews[at] = null;
+      else {
+        preview.count -= settled.length;
+        preview.settled = preview.settled.concat(settled);
+      }
     }
   }
 
   /** Discards the previews that depend on other keys, and adds their keys to `changed`. */
   invalidateReading(changed: Set<string>): void {
     for (const key of this.#reading) {
-      (this.#byKey.get(key) as KeyWrites).preview = null;
+      (this.#byKey.get(key) as KeyWrites).previews = [null, null];
       changed.add(key);
     }
   }

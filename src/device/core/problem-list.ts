@@ -1,4 +1,6 @@
-import type { WireOperation } from '../protocol/messages.js';
+import { dismissed } from '../../kv/machine/kv-conflicts.js';
+import type { WireConflict, WireOperation } from '../protocol/messages.js';
+import { fromWire } from '../protocol/values.js';
 import type { QueuedWrite } from './outbox.js';
 
 /** A page holds the problems of this many consecutive positions. */
@@ -16,12 +18,16 @@ export interface StoredProblem {
   readonly at: number;
   /** The number of a refused or unsure write. */
   readonly number?: number;
+  /** The `after` of a refused write, which tells the state that it was made on. */
+  readonly after?: number;
   /** The stamp of a write that lost a conflict. */
   readonly stamp?: string;
   readonly wonBy?: string | null;
   /** See `WireConflict`. */
   readonly fields?: readonly string[] | undefined;
   readonly since?: number | undefined;
+  readonly rule?: WireConflict['rule'];
+  readonly wonAt?: number | undefined;
 }
 
 /** Positions grow with each problem. */
@@ -182,6 +188,20 @@ export function problemOf(
   code: string,
   message: string,
 ): StoredProblem {
-  const { number, tag, made, parts } = write;
-  return { id: `${number}-${tag}`, kind, parts: parts.map(([key, it]) => [key, it]), code, message, at: made, number };
+  const { number, tag, made, after, parts } = write;
+  return {
+    id: `${number}-${tag}`,
+    kind,
+    parts: parts.map(([key, it]) => [key, it]),
+    code,
+    message,
+    at: made,
+    number,
+    after,
+  };
+}
+
+/** True if a write dismisses a conflict. It then has no other part. */
+export function isDismissal(parts: StoredProblem['parts']): boolean {
+  return parts.some(([, it]) => it.kind === 'merge' && dismissed(fromWire(it)) !== null);
 }

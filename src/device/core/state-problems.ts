@@ -1,6 +1,6 @@
 import { type ListedLoss, OUT_OF_ORDER, type StateEnd, type Welcome, type WireConflict } from '../protocol/messages.js';
 import { settledOf } from './meta.js';
-import { problemOf, type StoredProblem } from './problem-list.js';
+import { isDismissal, problemOf, type StoredProblem } from './problem-list.js';
 import { withoutDrafts } from './refused-drafts.js';
 import type { Store } from './store.js';
 import { REMEMBERED_MAX, writersOf } from './writers.js';
@@ -32,7 +32,11 @@ export function problemChanges(
   added: readonly StoredProblem[],
   ends: readonly StateEnd[],
 ): { readonly problems: readonly StoredProblem[]; readonly dismissed: readonly string[] } {
-  const { problems, drafts } = withoutDrafts(store, added);
+  // The user has settled the problem of a dismissal that fails, and its conflict merely stays at the servers.
+  const { problems, drafts } = withoutDrafts(
+    store,
+    added.filter(({ parts }) => !isDismissal(parts)),
+  );
   const ended = new Set([...drafts, ...ends.flatMap(({ retracted = [] }) => retracted)]);
   const revised = ends
     .flatMap(({ revised = [] }) => revised)
@@ -94,7 +98,7 @@ function ownLosses(store: Store, lost: readonly WireConflict[]): readonly WireCo
   });
 }
 
-function lossOf({ key, stamp, operation, rule, wonBy, fields, since }: WireConflict): StoredProblem {
+function lossOf({ key, stamp, operation, rule, wonBy, wonAt, fields, since }: WireConflict): StoredProblem {
   const what = rule === 'overwritten' ? 'lost to a later write' : 'did not apply to the value';
   const message = `the write on ${JSON.stringify(key)} ${what}`;
   const parts = [[key, operation] as const];
@@ -106,7 +110,9 @@ function lossOf({ key, stamp, operation, rule, wonBy, fields, since }: WireConfl
     message,
     at: 0,
     stamp,
+    rule,
     wonBy,
+    wonAt,
     fields,
     since,
   };

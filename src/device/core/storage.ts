@@ -21,6 +21,8 @@ export interface StorageCommit {
   readonly journalBefore: number;
   /** Deletes the outbox records up to this number. */
   readonly outboxUpTo: number;
+  /** Deletes these outbox records too. They are overwritten drafts, so a storage that keeps them only wastes space. */
+  readonly dropRecords?: readonly number[] | undefined;
   /** Set if this commit and all earlier ones must survive a power failure, as an `append` does. */
   readonly isDurable?: boolean;
 }

@@ -6,7 +6,14 @@ import type { Change, Entry } from '../protocol/messages.js';
 import { upgraded } from './editions.js';
 import { isUnbroken, type JournalEntry, type LoadedEntry, plan, type Update } from './journal.js';
 import { FORMAT, type Meta, newMeta, randomHex, settledOf } from './meta.js';
-import { Outbox, type OutboxRecord, type Parts, type QueuedWrite, type UnstoredWrite } from './outbox.js';
+import {
+  Outbox,
+  type OutboxRecord,
+  type Parts,
+  type QueuedWrite,
+  type UnstoredWrite,
+  type WriteNotes,
+} from './outbox.js';
 import { Pages, PagesMissing } from './pages.js';
 import { type PlacedProblem, ProblemList, problemOf, type StoredProblem } from './problem-list.js';
 import type { Records, StoragePort } from './storage.js';
@@ -141,9 +148,17 @@ export class Store {
       // - The device gives up a writer. It would send the pending writes under yet another, and they would count again.
       // - It lists a problem. The server forgets a refusal once the device has heard it, so nobody would know of it.
       // - It upgrades the format. An earlier release could open the storage, and send writes under the wrong writer.
+      // - It permits drafts to be sent. They would later be dropped as unsent.
       const isDurable =
-        update.meta.renewals !== undefined || (entry.problems?.added.length ?? 0) > 0 || this.meta.format !== FORMAT;
-      const cleanup = { dropPages: this.#garbage, journalBefore: this.#checkpoint, outboxUpTo: this.meta.trimmed };
+        (update.meta.renewals ?? update.meta.sendable) !== undefined ||
+        (entry.problems?.added.length ?? 0) > 0 ||
+        this.meta.format !== FORMAT;
+      const cleanup = {
+        dropPages: this.#garbage,
+        journalBefore: this.#checkpoint,
+        outboxUpTo: this.meta.trimmed,
+        dropRecords: update.dropped,
+      };
       const commit = { sequence, entry: text, pages: [...pages, ...texts], isDurable, ...cleanup };
       const isCommitted = yield* until<boolean>((done) => this.#storage.commit(commit, done));
       if (!isCommitted) continue;
@@ -168,8 +183,8 @@ export class Store {
   }
 
   /** Adds a write to the view before it is stored. The caller appends it, or withdraws it. */
-  show(parts: Parts, at: number, settles?: string): UnstoredWrite {
-    return this.outbox.show(parts, at, () => this.#random.below(2 ** 32), settles);
+  show(parts: Parts, at: number, notes?: WriteNotes): UnstoredWrite {
+    return this.outbox.show(parts, at, () => this.#random.below(2 ** 32), notes);
   }
 
   /** Removes a write from the view, unless it was loaded from the storage. */
@@ -209,6 +224,9 @@ export class Store {
         yield* this.update(() => ({ meta: {}, problems: [erased({ ...record, number, length: text.length })] }));
       }
     }
+    // Another tab may have dropped a draft before the storage answered this one. No refresh will load it.
+    const shown = record.draft && number <= this.outbox.highest && this.outbox.unstored(record.tag);
+    if (shown) this.withdraw(shown);
     this.#events.stored();
     return number;
   }
@@ -322,6 +340,7 @@ export class Store {
 
   #apply(sequence: number, text: string, entry: JournalEntry): void {
     const { changes = [], problems, pages, problemPages, garbage = [], unused = [] } = entry;
+    this.outbox.drop(entry.dropped ?? []);
     this.#sequence = sequence;
     this.#text = text;
     this.#garbage = [...garbage, ...unused];
@@ -361,7 +380,9 @@ export class Store {
  */
 function isForeign(entries: readonly LoadedEntry[], writes: readonly QueuedWrite[]): boolean {
   const { mark, tag, trimmed } = Object.assign({}, ...entries.map(([, , { meta }]) => meta)) as Meta;
-  return mark > trimmed && !writes.some((write) => write.number === mark && write.tag === tag);
+  // A copy of the storage may have sent a draft that this one has dropped.
+  const write = writes.find(({ number }) => number >= mark);
+  return mark > trimmed && (write?.number === mark ? write.tag !== tag : write?.draft === undefined);
 }
 
 /** Undefined if the page is missing or damaged. */

@@ -18,6 +18,7 @@ import type {
 } from '../protocol/messages.js';
 import { fromWireError } from '../protocol/values.js';
 import type { Download } from './download.js';
+import type { Drafts } from './drafts.js';
 import { lastWriterIn, olderError } from './editions.js';
 import { type Doubt, doubtOfCopy, expiredAt, renewed } from './identity.js';
 import type { Link, Session } from './link.js';
@@ -52,6 +53,7 @@ export interface SyncContext {
   readonly store: Store;
   readonly link: Link;
   readonly download: Download;
+  readonly drafts: Drafts;
   /** Orders the steps of all sessions, so that none overlaps with those of its predecessor. */
   readonly steps: TaskQueue;
   readonly serverClock: ServerClock;
@@ -247,6 +249,8 @@ export class SyncSession implements Session {
     // In two cases the first push waits for a state. After a restore of the server, the device first learns from it which
     // writes are pending again. And if the mark may have expired, the state decides which writes may still be sent.
     if (!isFirst || coverage === 'rewound') return;
+    // A full storage cannot store the first state, which ends the connection. So the first push must not wait for a step.
+    yield* this.#context.drafts.release();
     if (expiredAt(store, welcome, coverage === 'behind') === null) this.#pushAfter(mark);
   }
 
@@ -324,16 +328,34 @@ export class SyncSession implements Session {
     // writes must not overtake them, so the device waits until the server has them from its peers.
     const unsendableUpTo = welcome.resend ? meta.trimmed : meta.confirmed;
     if (welcome.coverage === 'behind' && last < unsendableUpTo) return;
+    const next = outbox.after(last, this.#push.count);
+    if (next.some(({ draft, number }) => draft && number > context.drafts.sendable)) {
+      this.#mark = null;
+      return this.#step(this.#pushReleased(mark));
+    }
     const writes: PushedWrite[] = [];
     let room = this.#push.bytes;
-    for (const write of outbox.after(last, this.#push.count)) {
+    for (const write of next) {
       if (room <= 0) break;
-      const { number, tag, after, seen, had, settles } = write;
+      const { number, tag, after, seen, had, edits, covers, settles } = write;
       // A server that has not heard of a refusal would accept the write, which the application may have repeated since.
       const parts = outbox.isRefused(number) ? [] : write.parts;
       const again = number <= meta.confirmed ? { again: true as const } : {};
       const at = Math.max(write.at, 0);
-      writes.push({ number, tag, made: this.#madeOf(write), at, after, seen, parts, had, settles, ...again });
+      writes.push({
+        number,
+        tag,
+        made: this.#madeOf(write),
+        at,
+        after,
+        seen,
+        parts,
+        had,
+        edits,
+        covers,
+        settles,
+        ...again,
+      });
       room -= write.length;
     }
     if (writes.length === 0) return;
@@ -361,6 +383,11 @@ export class SyncSession implements Session {
       authorized: this.#authorized,
       writes: packed,
     });
+  }
+
+  *#pushReleased(mark: Mark): Task<void> {
+    yield* this.#context.drafts.release();
+    this.#pushAfter(mark);
   }
 
   /** The time that was estimated when the write was made, unless the device's clock turns out to have been reset. */

@@ -9,7 +9,7 @@ import type { Entry } from '../protocol/messages.js';
 import { fromData, fromWire, isUnder } from '../protocol/values.js';
 import { isLoaded } from './meta.js';
 import type { Pages, Range } from './pages.js';
-import { countUpTo, type KeyWrites, type PendingPart, type Preview } from './pending-keys.js';
+import { countUpTo, type PendingPart, type Preview } from './pending-keys.js';
 import type { Store } from './store.js';
 
 /** A merge is previewed only if the keys that it reads lead through at most this many other pending merges. */
@@ -118,9 +118,11 @@ export class View {
     const { parts } = writes;
     const end = countUpTo(parts, before - 1);
     // A merge that reads this key needs an earlier value, or one that leaves out deeper reads.
-    const isKept = end === parts.length && (depth === 0 || !pendingOn.isReading(key));
-    const preview = (isKept ? this.#continued(writes, entry) : null) ?? this.#begun(parts, end, entry);
-    if (isKept) writes.preview = preview;
+    const isKept = depth === 0 || (end === parts.length && !pendingOn.isReading(key));
+    const slot = (writes.previews[0]?.count ?? 0) <= end ? 0 : 1;
+    const kept = isKept ? this.#continued(writes.previews[slot], entry) : null;
+    const preview = kept !== null && kept.count <= end ? kept : this.#begun(parts, end, entry);
+    if (isKept) writes.previews[slot] = preview;
     for (; preview.count < end; preview.count++) this.#apply(preview, parts[preview.count] as PendingPart, depth);
     const value = preview.folding.value()?.slice();
     return value && { key, value, isPending: true, expiresAt: preview.folding.expires };
@@ -135,7 +137,7 @@ export class View {
   }
 
   /** The kept preview, if the key's entry has changed only by the operations that it has applied. */
-  #continued({ preview }: KeyWrites, entry: Entry | undefined): Preview | null {
+  #continued(preview: Preview | null, entry: Entry | undefined): Preview | null {
     if (preview === null || preview.expiresAt <= this.now) return null;
     if (preview.base === entry && preview.settled.length === 0) return preview;
     // A state has settled some of the applied operations. If they alone explain its entry, no other client has changed the

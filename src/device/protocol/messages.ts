@@ -32,6 +32,14 @@ export type Part = readonly [key: string, operation: WireOperation, saw: number]
 /** A writer of a device, and the number of its first write. It has the writes before those of the next. */
 export type Writer = readonly [name: string, first: number];
 
+/** Says which fields of a put or patch its user has edited: those that differ from what the device showed. */
+export interface PartEdit {
+  /** The positions of the other fields. The fields of a patch are its leaves, and those of a put are `paths`. */
+  readonly repeated: readonly number[];
+  /** The fields in which a put differs from the device's state, or from what it showed. */
+  readonly paths?: readonly (readonly string[])[];
+}
+
 export interface PushedWrite {
   readonly number: number;
   /** 32 random bits, which tell a write from that of a copy of the device with the same number. */
@@ -50,10 +58,14 @@ export interface PushedWrite {
   /** Empty if a server has refused the write. It then only advances the mark. */
   readonly parts: readonly Part[];
   /**
-   * For each part that is a patch or set change, the digests of its fields in that state (kv-edits.ts). The server may
-   * have only a later put, and cannot tell otherwise which fields that has changed. A list is empty if they are unknown.
+   * For each put, patch or set change, the digests of its fields in that state (kv-edits.ts). The server may have only a
+   * later put, and cannot tell otherwise which fields that has changed. A list is empty if they are unknown.
    */
   readonly had?: readonly (readonly number[])[] | undefined;
+  /** For each part, its edit; null if that is unknown. Absent from a device of an earlier release. */
+  readonly edits?: readonly (PartEdit | null)[] | undefined;
+  /** If the write is a dismissal, the lost fields that its user saw. */
+  readonly covers?: readonly string[] | undefined;
   /** If the write is a retry or a restore, the ID of its problem or conflict. */
   readonly settles?: string | undefined;
   /** Set if a server had accepted it before. */
@@ -102,6 +114,8 @@ export interface WireConflict {
   readonly writers?: readonly string[];
   /** The fields that lost, as JSON Pointers. */
   readonly fields?: readonly string[];
+  /** The accept time of the winner. A server of an earlier release omits it. */
+  readonly wonAt?: number;
   /** In a state: the time of day from which the server counts the age of the conflict. */
   readonly since?: number;
 }

@@ -4,8 +4,8 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import { PROBLEMS_MAX } from '../protocol/limits.js';
 import type { ListedLoss, StateEnd } from '../protocol/messages.js';
 
-/** The most problems whose fields one state corrects. */
-const REVISED_MAX = 64;
+/** The total length of the fields that one state corrects. The others wait for the next. */
+const REVISED_LENGTH_MAX = 256 * 1024;
 
 interface Known {
   readonly since: number;
@@ -47,24 +47,29 @@ export class ListedLosses {
   ): Pick<StateEnd, 'retracted' | 'revised'> {
     const retracted: string[] = [];
     const revised: [string, readonly string[]][] = [];
+    let room = REVISED_LENGTH_MAX;
     for (const [key, isWritten] of this.#due) {
+      if (room <= 0) break;
+      this.#due.delete(key);
       const losses = this.#known.get(key) as Map<string, Known>;
       const open = new Map(state.losses.on(key).map((listed) => [nameStamp(listed.lost.stamp), listed]));
       for (const [stamp, known] of losses) {
         const listed = open.get(stamp);
-        if (listed === undefined && state.losses.isResolved(key, stamp, time - known.since)) {
+        const full = listed && isWritten && isFollowed(key) ? state.losses.inFull(listed) : undefined;
+        if (listed === undefined ? state.losses.isResolved(key, stamp, time - known.since) : full?.isMoot === true) {
           retracted.push(`${stamp} ${key}`);
           losses.delete(stamp);
           this.#count -= 1;
+          continue;
         }
-        const fields = listed && isWritten && isFollowed(key) ? state.losses.inFull(listed).fields : undefined;
-        if (fields === undefined || JSON.stringify(fields) === known.fields || revised.length >= REVISED_MAX) continue;
+        const fields = full?.conflict.fields;
+        if (fields === undefined || JSON.stringify(fields) === known.fields) continue;
         known.fields = JSON.stringify(fields);
+        room -= key.length + stamp.length + known.fields.length;
         revised.push([`${stamp} ${key}`, fields]);
       }
       if (losses.size === 0) this.#known.delete(key);
     }
-    this.#due.clear();
     return { ...(retracted.length > 0 && { retracted }), ...(revised.length > 0 && { revised }) };
   }
 }

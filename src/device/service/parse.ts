@@ -4,6 +4,7 @@ import { DEVICE_ID, WRITER_DIGITS } from '../../base/device-id.js';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import { BATCH_PARTS_MAX, DEFAULT_LIMITS, ORIGINS_MAX } from '../../base/limits.js';
+import { DEPTH_MAX } from '../../kv/machine/json-text.js';
 import { edited, textIn } from '../protocol/edits.js';
 import {
   DEVICE_PROTOCOL,
@@ -93,6 +94,11 @@ const OPERATION = kinds({
   },
 } satisfies Record<WireOperation['kind'], Fields>);
 
+const PART_EDIT = object({
+  repeated: list(integer(), MESSAGE_BYTES_MAX),
+  paths: optional(list(list(text(), DEPTH_MAX), HAD_FIELDS_MAX)),
+});
+
 const WRITE = object({
   number: integer(NUMBER_MAX),
   tag: isTag,
@@ -102,6 +108,8 @@ const WRITE = object({
   seen: optional(list(tuple(isOrigin, integer()), SEEN_MAX)),
   parts: list(tuple(text(), OPERATION, integer()), 2 * BATCH_PARTS_MAX),
   had: optional(list(list(integer(), HAD_FIELDS_MAX), 2 * BATCH_PARTS_MAX)),
+  edits: optional(list(or(null, PART_EDIT), 2 * BATCH_PARTS_MAX)),
+  covers: optional(list(text(), MESSAGE_BYTES_MAX)),
   settles: optional(text(DEFAULT_LIMITS.keyBytesMax + 1_024)),
   again: optional((value) => value === true),
 });
@@ -117,7 +125,7 @@ function withoutEdits(items: unknown): unknown {
     const previous = writes.at(-1) as PushedWrite;
     const isEdit = EDIT(item) && WRITE(previous) && textIn(previous) !== undefined;
     const write = isEdit ? edited(previous, item as Edit) : (item as PushedWrite);
-    if (isEdit) room -= JSON.stringify([write.parts, write.had]).length;
+    if (isEdit) room -= JSON.stringify([write.parts, write.had, write.edits, write.covers]).length;
     if (room < 0) throw malformed(`the edits of the push describe more than ${MESSAGE_BYTES_MAX} bytes`);
     writes.push(write);
   }

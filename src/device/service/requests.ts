@@ -92,6 +92,7 @@ export function toWireConflict(
     rule,
     lostBy,
     wonBy,
+    ...(winner && { wonAt: winner.stamp.acceptTime }),
     ...(fields && { fields }),
   };
 }

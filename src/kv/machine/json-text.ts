@@ -22,7 +22,7 @@ interface ObjectText {
 }
 
 /** Patches are applied recursively. Stack sizes differ between machines, and a result must not depend on them. */
-const DEPTH_MAX = 100;
+export const DEPTH_MAX = 100;
 
 /** A JSON value with the white space around it. */
 interface JsonIn {

@@ -35,13 +35,25 @@ function setIn(value: Uint8Array): Fields | undefined {
 }
 
 /** Identifies the value of a field in a document. Devices store and send the result, so it must never change. */
-export function digestAt(document: Fields | undefined, { path }: Field): number {
+export function digestAt(document: Fields | undefined, { path }: Pick<Field, 'path'>): number {
   let value = document ?? 'null';
   for (const name of path) {
     if (typeof value === 'string') return value === 'null' ? NO_PARENT : hashText(`/${value}`);
     value = value.get(name) ?? 'null';
   }
   return value === 'null' ? NO_FIELD : hashText(sortedText(value));
+}
+
+/** The paths at which two documents differ. An object that only one of them has counts as one field. */
+export function differencesOf(
+  a: Fields | undefined,
+  b: Fields | undefined,
+  path: readonly string[] = [],
+): readonly (readonly string[])[] {
+  if (typeof a !== 'object' || typeof b !== 'object') return (a ?? 'null') === (b ?? 'null') ? [] : [path];
+  return [...new Set([...a.keys(), ...b.keys()])].flatMap((name) =>
+    differencesOf(a.get(name), b.get(name), [...path, name]),
+  );
 }
 
 function sortedText(value: Fields): string {

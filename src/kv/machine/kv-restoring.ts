@@ -1,5 +1,9 @@
+import { bytesOf } from '../../base/byte-codec.js';
 import { TTL_MS_MAX } from '../../base/limits.js';
+import { objectIn, patchBetween, patchWith, withFieldsOf } from './json-fields.js';
 import { isPatch } from './kv-conflicts.js';
+import { differencesOf } from './kv-edits.js';
+import { fieldsIn } from './kv-fields.js';
 import type { KvOperation } from './kv-operation.js';
 
 /** The built-in procedures that choose among whole values. Running one again would make the same choice. */
@@ -28,4 +32,29 @@ export function restorable(operation: KvOperation, date: number, ticksPerMs: num
 export function accumulates(operation: KvOperation): boolean {
   if (operation.kind !== 'merge') return operation.kind === 'increment' || operation.kind === 'append';
   return !isPatch(operation) && !CHOOSING.test(operation.procedure);
+}
+
+/**
+ * Reduces the put or patch that repeats a losing write to the `fields` that lost, so that later edits of the others stay.
+ * Null if it must be written whole: it is no JSON object, or the `current` value is none, of which a few fields would only
+ * make a fragment.
+ */
+export function onlyLost(
+  operation: KvOperation,
+  fields: readonly string[] | undefined,
+  current: Uint8Array | undefined,
+): KvOperation | null {
+  if (!fields || !(operation.kind === 'put' || (operation.kind === 'merge' && operation.expects === null))) return null;
+  const own = objectIn(operation.value);
+  const document = objectIn(current);
+  if (own === undefined || document === undefined) return null;
+  if (operation.kind === 'merge')
+    return { ...operation, value: bytesOf(patchWith((it) => fields.includes(it), own) ?? '{}') };
+
+  // If the put itself changes nothing else, it also brings back its time to live and its formatting.
+  const wanted = withFieldsOf(document, own, fields) ?? '{}';
+  if (differencesOf(fieldsIn(bytesOf(wanted)), fieldsIn(operation.value)).length === 0) return operation;
+  const patch = patchBetween(document, wanted);
+  if (patch === undefined) return { ...operation, value: bytesOf(wanted) };
+  return { kind: 'merge', procedure: 'json-merge-patch-existing@1', value: bytesOf(patch), expects: null };
 }

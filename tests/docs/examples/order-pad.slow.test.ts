@@ -107,6 +107,49 @@ describe.skipIf(!hasChromium)('the order pad', () => {
     expect(sizeOf(readFileSync(PICTURE))).toBe(sizeOf(picture));
   });
 
+  test('a note that is typed offline in two tabs takes a few writes, and is one problem', async () => {
+    const port = await startPad(['examples/order-pad/server.mjs', temporaryFolder()]);
+    const [ana, bo] = [await signIn(browser, port, 'Ana'), await signIn(browser, port, 'Bo')];
+    await ana.tap('4', 'Add Espresso');
+    await bo.shows('.ticket .total', ['€2.50']);
+    const second = await ana.page.context().newPage();
+    await second.goto(ana.page.url());
+    await second.getByRole('button', { name: 'Table 4', exact: true }).tap();
+
+    await ana.setOnline(false);
+    const halves = ['No sugar, oat milk, and very hot. ', 'Bring it with the cake, please.'];
+    for (const [at, page] of [ana.page, second].entries()) {
+      await page.bringToFront();
+      await expect
+        .poll(() => page.getByLabel('Note').inputValue(), { timeout: 90_000 })
+        .toBe(halves.slice(0, at).join(''));
+      await page.getByLabel('Note').press('End');
+      await page.getByLabel('Note').pressSequentially(halves[at]);
+    }
+    await ana.page.bringToFront();
+    await expect.poll(() => ana.page.getByLabel('Note').inputValue(), { timeout: 90_000 }).toBe(halves.join(''));
+    await ana.tap('Done');
+    // The storage itself has no more records than the pending writes, and the order that was sent before.
+    const stored = () =>
+      ana.page.evaluate(async () => {
+        const result = (request) =>
+          new Promise((resolve) => request.addEventListener('success', () => resolve(request.result)));
+        const database = await result(indexedDB.open((await indexedDB.databases())[0].name));
+        return result(database.transaction('outbox').objectStore('outbox').count()).finally(() => database.close());
+      });
+    await expect.poll(stored, { timeout: 90_000 }).toBeLessThan(16);
+
+    await bo.tap('Table 4');
+    await bo.page.getByLabel('Note').fill('Decaf');
+    await bo.tap('Add Croissant', 'Done');
+    await ana.setOnline(true);
+    await ana.shows('.version p', [halves.join(''), 'Decaf']);
+    await ana.tap('Use mine');
+    await ana.shows('.problem', []);
+    await bo.shows('.ticket .lines', [`1 × Espresso 1 × Croissant ${halves.join('')}`]);
+    expect(await second.locator('.problem').count()).toBe(0);
+  });
+
   /** Copies the example into a project that has the packages installed. */
   function project() {
     const folder = temporaryFolder();

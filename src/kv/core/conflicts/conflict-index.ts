@@ -1,4 +1,4 @@
-import type { Fields } from '../../../base/fields.js';
+import { isDeviceClient } from '../../../base/device-id.js';
 import { compareKeys, type Origin } from '../../../base/ids.js';
 import type { Archive } from '../bases/archive.js';
 import { hasRecordedPredecessor, replaces } from '../keys/causality.js';
@@ -13,9 +13,12 @@ import { firstItems, iterable } from '../model/sequences.js';
 import { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, nameStamp, type StampOrder, type Write, type WriteId } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
+import { undismissed } from './dismissals.js';
+import { writesIn } from './field-losses.js';
 import { type Ledger, supersedes } from './ledger.js';
 import { conflictOf, findLosers, retractedBy, withInputs } from './losers.js';
-import { lostFieldsOf } from './lost-fields.js';
+import { type KeyEvidence, type LostFields, lostFieldsOf } from './lost-fields.js';
+import { repeatsOn } from './repeats.js';
 import { tailOf } from './tail.js';
 
 /** The most keys that wait to be judged. Beyond it, they are found again by a walk through the log. */
@@ -34,6 +37,8 @@ const NO_WRITE = Number.POSITIVE_INFINITY;
 /** A conflict without its operation, which may be large. */
 export type Listed = Omit<Conflict<never>, 'operation'>;
 
+export type Explained<Op> = Omit<LostFields, 'fields'> & { readonly conflict: Conflict<Op> };
+
 /** The part of the write log that the index uses. */
 interface IndexedLog<Op, Value> extends WindowedLog<Op, Value> {
   readonly storage: Pick<ReplicaStorage<Op>, 'history' | 'view' | 'base' | 'origins' | 'run' | 'size'>;
@@ -46,6 +51,7 @@ interface IndexedLog<Op, Value> extends WindowedLog<Op, Value> {
   readonly formerStamps: VersionVector;
   readonly baseTime: number;
   readonly claims: number;
+  baseOrTombstone(key: string): Write<Op> | null;
   get(id: WriteId): Write<Op> | undefined;
   read(key: string): ValueUnder<Op, Value>;
   hasBeyond(vector: VersionVector): boolean;
@@ -110,6 +116,14 @@ export class ConflictIndex<Op, Value> {
     return this.#sorted;
   }
 
+  /** Like `all`, but it may omit those outside a prefix. Each restore lists its key, and must not sort all conflicts again. */
+  under(prefix: string): readonly Listed[] {
+    if (this.#sorted !== null || prefix === '') return this.all;
+    const found: Listed[] = [];
+    for (const [key, { open }] of this.#keys) if (key.startsWith(prefix)) for (const listed of open) found.push(listed);
+    return 2 * found.length > this.#keys.size ? this.all : found.sort((a, b) => compareLosers(a, b, this.#log.order));
+  }
+
   /** The open conflicts of one key. */
   on(key: string): readonly Listed[] {
     this.#load();
@@ -120,23 +134,37 @@ export class ConflictIndex<Op, Value> {
 
   /** Adds the operation and the lost fields to a conflict whose key has not changed since it was judged. */
   withOperation(listed: Listed): Conflict<Op> {
-    const { key, lost } = listed;
+    return this.explained(listed).conflict;
+  }
+
+  /** Like `withOperation`, with all that is known of the lost fields. */
+  explained(listed: Listed, evidence = this.#evidenceOf(listed.key)): Explained<Op> {
+    const { rules } = this.#log;
+    const operation = this.operationOf(listed);
+    const conflict = { ...listed, operation: rules.machine.outdatedOf(operation)?.original ?? operation };
+    const { fields, takenBy = [], isMoot = false } = lostFieldsOf({ ...listed, operation }, evidence, rules) ?? {};
+    return { conflict: fields === undefined ? conflict : { fields, ...conflict }, takenBy, isMoot };
+  }
+
+  /** The operation of a loser, as it is logged. */
+  operationOf({ key, lost }: Listed): Op {
+    const log = this.#log;
+    const found = log.ledger.find(key, lost.stamp) ?? log.get({ key, ...lost.stamp });
+    if (found !== undefined) return found.operation;
+    const { floor, writes } = unfold(log.baseOrTombstone(key), log.rules);
+    return (writeAt(writes, lost.stamp, log.order) ?? (floor as Write<Op>)).operation;
+  }
+
+  /** Most conflicts need little of it, so each part is read on demand. */
+  #evidenceOf(key: string): KeyEvidence<Op> {
     const log = this.#log;
     const { storage, rules } = log;
-    const entry = { base: storage.base(key), history: storage.history(key) };
-    const { floor, writes } = unfold(entry.base, rules);
-    const { operation } =
-      log.ledger.find(key, lost.stamp) ??
-      log.get({ key, ...lost.stamp }) ??
-      writeAt(writes, lost.stamp, rules.order) ??
-      (floor as Write<Op>);
-    const conflict = { ...listed, operation: rules.machine.outdatedOf(operation)?.original ?? operation };
-    const current = (): Fields | undefined => {
+    const current = once(() => {
       const folded = log.read(key);
       return folded?.kind === 'value' ? rules.machine.fieldsOf(rules.machine.total(folded.value, null)) : undefined;
-    };
-    const fields = lostFieldsOf({ ...listed, operation }, entry, current, rules);
-    return fields === undefined ? conflict : { fields, ...conflict };
+    });
+    const writes = once(() => writesIn({ base: storage.base(key), history: storage.history(key) }, rules));
+    return { writes, current, repeats: once(() => repeatsOn(log, key)), compacted: once(() => log.ledger.on(key)) };
   }
 
   /** Notes a write that was inserted at this position of its key's history. */
@@ -347,17 +375,53 @@ export class ConflictIndex<Op, Value> {
     const isContested = logged.length > 0 || claimed.some(({ operation }) => rules.machine.lacks(operation) !== null);
     if (isContested || this.#stored.has(key)) this.#unstored.add(key);
     if (before === undefined && !isContested && kept.length === 0) return;
-    const dismissed = new Set(history.map(({ operation }) => rules.machine.dismissed(operation)));
     const retracted = retractedBy({ base: log.storage.base(key), history: claimed }, kept, rules);
     const unrecorded = logged.filter((it) => supersedes(it, ledger.find(key, it.lost.stamp)));
     const names = new Set(unrecorded.map(({ lost }) => nameStamp(lost.stamp)));
-    const open = [
+    const standing = [
       ...kept.filter((it) => !retracted.has(it) && !(it.rule === 'late' && names.has(nameStamp(it.lost.stamp)))),
       ...unrecorded,
-    ].filter(({ lost }) => !dismissed.has(nameStamp(lost.stamp)));
+    ];
+    const open = this.#withoutRepeats(key, this.#undismissed(standing, history, claimed));
     if (isContested || kept.length > 0) this.#keys.set(key, { logged, open, isContested });
     else this.#keys.delete(key);
     this.#sorted = null;
+  }
+
+  /** Applies the dismissals in the history of a key to its conflicts. */
+  #undismissed(
+    conflicts: readonly Listed[],
+    history: readonly Write<Op>[],
+    claimed: readonly Write<Op>[],
+  ): readonly Listed[] {
+    const { rules, storage } = this.#log;
+    const dismissals = new Map<string, readonly Write<Op>[]>();
+    for (const write of history) {
+      const name = rules.machine.dismissed(write.operation);
+      if (name !== null) dismissals.set(name, [...(dismissals.get(name) ?? []), write]);
+    }
+    return conflicts.flatMap((listed) => {
+      const own = dismissals.get(nameStamp(listed.lost.stamp));
+      if (own === undefined) return listed;
+      const writes = writesIn({ base: storage.base(listed.key), history: claimed }, rules);
+      const left = undismissed({ ...listed, operation: this.operationOf(listed) }, own, writes, rules);
+      if (left === null) return [];
+      const { operation: _, ...reopened } = left;
+      return reopened;
+    });
+  }
+
+  /** Omits the forms of which no edit is lost. A put asks for the whole value, and stays listed. */
+  #withoutRepeats(key: string, conflicts: readonly Listed[]): readonly Listed[] {
+    if (!conflicts.some(({ lost, winner }) => isDeviceClient(lost.client) || isDeviceClient(winner?.client ?? '')))
+      return conflicts;
+    const evidence = this.#evidenceOf(key);
+    return conflicts.filter((listed) => {
+      const { lost, winner } = listed;
+      if (winner?.client !== lost.client && !evidence.repeats().has(nameStamp(lost.stamp))) return true;
+      const { conflict, isMoot } = this.explained(listed, evidence);
+      return !isMoot || this.#log.rules.machine.isBlind(conflict.operation);
+    });
   }
 
   /** Judges a long history without conflicts by its end. True if the writes at or after `from` have caused none. */
@@ -400,6 +464,14 @@ export class ConflictIndex<Op, Value> {
       }),
     ];
   }
+}
+
+function once<T>(compute: () => T): () => T {
+  let result: { readonly value: T } | undefined;
+  return () => {
+    result ??= { value: compute() };
+    return result.value;
+  };
 }
 
 /** The order of a listing. The parts of a batch share a stamp. */

@@ -1,88 +1,126 @@
 import { isWellFormed } from '../../../base/byte-codec.js';
-import { type Field, type Fields, hasField, leavesOf, pointerOf, valueAt } from '../../../base/fields.js';
-import { knows } from '../keys/causality.js';
-import { positionOf, writeAt } from '../keys/key-history.js';
-import { isOverruled } from '../keys/overruling.js';
-import { mergeWrites, unfold } from '../keys/trail.js';
+import { isDeviceClient } from '../../../base/device-id.js';
+import { changesField, type Field, type Fields, hasField, leavesOf, pointerOf } from '../../../base/fields.js';
+import { writeAt } from '../keys/key-history.js';
+import { madeOf } from '../keys/overruling.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { KeyRules } from '../model/key-rules.js';
-import { listOf } from '../model/sequences.js';
-import type { Write } from '../model/write.js';
-import type { KeyEntry } from '../ports/storage.js';
-import { patchKnows } from './patch-knowledge.js';
+import { type AcceptStamp, nameStamp, type Write } from '../model/write.js';
+import { fieldLossesOf, fieldsLackedBy, type KeyWrites, writesAfter } from './field-losses.js';
+import { nameOfForm, nameOfLoss, type Repeats } from './repeats.js';
 
-/** The most writes after a loser that are searched for its fields. */
-const SEARCHED_MAX = 4_096;
 /** The maximum total length of the names of a conflict's fields. */
 const NAMES_LENGTH_MAX = 16 * 1024;
 
-/** Returns the fields of the key's current value; undefined if it is absent or not JSON. */
-type Current = () => Fields | undefined;
-
-/**
- * See `Conflict.fields`. They are not stored, but derived from the writes that the replica still has. If that does not
- * include the winner, they are the loser's fields that the current value lacks.
- */
-export function lostFieldsOf<Op, Value>(
-  { key, lost, operation, rule, winner }: Conflict<Op>,
-  { base, history }: KeyEntry<Op>,
-  current: Current,
-  rules: KeyRules<Op, Value>,
-): readonly string[] | undefined {
-  const { machine, order } = rules;
-  const outdated = machine.outdatedOf(operation);
-  if (outdated?.isLoss === true && (winner === null || order(winner.stamp, lost.stamp) < 0))
-    return machine.isPatch(outdated.original) && typeof current() === 'object' ? namesOf(outdated.dropped) : undefined;
-  if (rule === 'late' || winner === null || typeof machine.fieldsOf(operation) !== 'object') return undefined;
-  const { floor, writes: trail } = unfold(base, rules);
-  const lists = [listOf(floor), trail, history];
-  const [won] = lists.flatMap((writes) => writeAt(writes, winner.stamp, order) ?? []);
-  const loser = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
-  const afterLoser = (writes: readonly Write<Op>[]): readonly Write<Op>[] => {
-    const from = positionOf(writes, loser, order);
-    return writes.slice(from, from + SEARCHED_MAX + 1).filter((write) => order(write, loser) > 0);
-  };
-  const isKept = won !== undefined && won.valueDropped !== true;
-  if (isKept && machine.isPatch(won.operation) && order(won, loser) > 0)
-    return namesOf(lostToPatches(loser, mergeWrites(afterLoser(trail), afterLoser(history), order), current, rules));
-  const document = isKept && machine.isBlind(won.operation) ? machine.fieldsOf(won.operation) : current();
-  if (typeof document !== 'object') return undefined;
-  const own = machine.fieldsOf(operation);
-  const changed = leavesOf(own).filter((field) => !hasField(document, field));
-  // A put may have removed the fields that only the other document has.
-  const added = machine.isPatch(operation) ? [] : leavesOf(document).filter((it) => valueAt(own, it) === undefined);
-  return namesOf([...changed, ...added]);
+/** What a replica has of a key. */
+export interface KeyEvidence<Op> {
+  writes(): KeyWrites<Op>;
+  /** The fields of the current value; undefined if it is absent or not JSON. */
+  current(): Fields | undefined;
+  repeats(): Repeats;
+  /** Its conflicts in the ledger. */
+  compacted(): readonly Conflict<Op>[];
 }
 
-/** The fields of a write that the `later` writes have changed without having seen it. */
-function lostToPatches<Op, Value>(
-  loser: Write<Op>,
-  later: readonly Write<Op>[],
-  current: Current,
+export interface LostFields {
+  /** See `Conflict.fields`. */
+  readonly fields: readonly string[];
+  /** The writes that have taken them, or else the records that say so. */
+  readonly takenBy: readonly AcceptStamp[];
+  /** True if the loser has lost no edit. Two equal puts are excepted, since they may hide a lost update. */
+  readonly isMoot: boolean;
+}
+
+/**
+ * The edits of a losing write that are not in effect; undefined unless JSON objects compete. They are derived from the writes
+ * that the replica still has, and from its records of repeats. If those say nothing, they are the loser's fields that the
+ * current value lacks.
+ */
+export function lostFieldsOf<Op, Value>(
+  conflict: Conflict<Op>,
+  evidence: KeyEvidence<Op>,
   rules: KeyRules<Op, Value>,
-): readonly Field[] {
-  const { machine } = rules;
-  const all = leavesOf(machine.fieldsOf(loser.operation));
-  const open = new Set(all);
-  const lost = new Set<Field>();
-  for (const write of later) {
-    if (open.size === 0) break;
-    const isBlind = machine.isBlind(write.operation);
-    if (isBlind ? isOverruled(write, machine) : !machine.isPatch(write.operation)) continue;
-    const isKnown = isBlind ? knows(write, loser) : patchKnows(write, loser, rules);
-    const fields = machine.fieldsOf(write.operation);
-    for (const field of open) {
-      if (!isBlind && valueAt(fields, field) === undefined) continue;
-      if (!isKnown && !hasField(fields, field)) lost.add(field);
-      if (isBlind || isKnown || lost.has(field)) open.delete(field);
-    }
-  }
-  if (open.size > 0 && later.length >= SEARCHED_MAX) {
-    const document = current();
-    for (const field of open) if (!hasField(document, field)) lost.add(field);
-  }
+): LostFields | undefined {
+  const { key, lost, operation, rule, winner } = conflict;
+  const { machine, order } = rules;
+  const made = machine.outdatedOf(operation)?.original ?? operation;
+  const own = machine.fieldsOf(made);
+  const isPatch = machine.isPatch(made);
+  if (rule === 'late' || typeof own !== 'object' || (winner === null && !isPatch)) return undefined;
+
+  const current = evidence.current();
+  const repeats = evidence.repeats();
+  const [won] = winner === null ? [] : evidence.writes().flatMap((it) => writeAt(it, winner.stamp, order) ?? []);
+  const kept = won?.valueDropped === true ? undefined : won;
+  const isOnArrival = winner === null || order(winner.stamp, lost.stamp) < 0;
+  const isByPatch = kept !== undefined && !isOnArrival && machine.isPatch(kept.operation);
+  // A patch that lost to a delete competes with the record that was created since.
+  const isByWhole =
+    kept !== undefined && machine.isBlind(kept.operation) && !(isPatch && machine.isDelete(kept.operation));
+  const document = isByWhole ? machine.fieldsOf(kept.operation) : current;
+  if (typeof document !== 'object' && !isByPatch) return undefined;
+
+  const loser: Write<Op> = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
+  const later = writesAfter(evidence.writes(), loser, order);
+  const isTraced = isOnArrival ? made !== operation : kept !== undefined;
+  const losses = isTraced ? fieldLossesOf(loser, later, rules) : [];
+  const form = repeats.size === 0 ? undefined : repeats.get(nameOfForm(lost.client, own));
+  const recorded = isOnArrival && !isPatch ? form : repeats.get(nameOfLoss(lost.stamp));
+  const all = [...leavesOf(own), ...(isPatch ? [] : lackedBy(own, [document, current]))];
+  const traced = new Set(losses.map(({ field }) => pointerOf(field.path)));
   // The rules list a write when they are in doubt, and no field can then be ruled out.
-  return lost.size === 0 ? all : all.filter((field) => lost.has(field));
+  const isTaken = (field: Field): boolean =>
+    traced.size === 0 && recorded === undefined
+      ? isByPatch || isPatch || !hasField(document, field)
+      : traced.has(pointerOf(field.path)) || isAmong(recorded?.pointers ?? [], field);
+
+  const repeated = repeats.get(nameStamp(lost.stamp))?.pointers ?? [];
+  const again = setAgain(conflict, later, evidence, rules);
+  const isEdit = (field: Field): boolean =>
+    (!isPatch || form === undefined || isAmong(form.pointers, field)) &&
+    !isAmong(repeated, field) &&
+    !again.some((patch) => changesField(patch, field));
+  const isByItself = winner?.client === lost.client && !isOnArrival && isDeviceClient(lost.client);
+  const taken = isByItself ? [] : all.filter((field) => isTaken(field) && isEdit(field));
+  const fields = namesOf(taken.filter((field) => typeof current !== 'object' || !hasField(current, field)));
+  const mayHideUpdate = !isPatch && recorded?.pointers.length !== 0 && all.every((field) => hasField(document, field));
+  const isMoot = rule === 'overwritten' && taken.length === 0 && !mayHideUpdate;
+  const takenBy = isTraced ? losses.flatMap(({ by }) => by ?? []) : (recorded?.stamps ?? []);
+  return fields && { fields, takenBy, isMoot };
+}
+
+/** The fields that a put lacks, and that any of these documents has. */
+function lackedBy(own: Fields, documents: readonly (Fields | undefined)[]): readonly Field[] {
+  const fields = documents.flatMap((it) => (typeof it === 'object' ? fieldsLackedBy(own, it) : []));
+  return [...new Map(fields.map((field) => [pointerOf(field.path), field])).values()];
+}
+
+/**
+ * The later patches of the loser's writer that take its place in the fields that they change: those that it made before the
+ * loser was accepted, and the compacted ones that have lost to the same write. An equal value may be a retry of the loser.
+ */
+function setAgain<Op, Value>(
+  { lost, winner }: Conflict<Op>,
+  later: readonly Write<Op>[],
+  evidence: KeyEvidence<Op>,
+  { machine, order }: KeyRules<Op, Value>,
+): readonly (Fields | undefined)[] {
+  if (!isDeviceClient(lost.client)) return [];
+  const unaware = later.filter((it) => madeOf(it) < lost.stamp.acceptTime && it.client === lost.client);
+  const isAlike = (it: Conflict<Op>): boolean =>
+    it.lost.client === lost.client &&
+    it.winner?.stamp.acceptTime === winner?.stamp.acceptTime &&
+    order(it.lost.stamp, lost.stamp) > 0;
+  return [...unaware, ...evidence.compacted().filter(isAlike)].flatMap(({ operation }) => {
+    const patch = machine.outdatedOf(operation)?.original ?? operation;
+    return machine.isPatch(patch) ? [machine.fieldsOf(patch)] : [];
+  });
+}
+
+/** True if one of the pointers names the field, or an object that contains it. */
+function isAmong(pointers: readonly string[], { path }: Field): boolean {
+  const name = `${pointerOf(path)}/`;
+  return pointers.some((pointer) => name.startsWith(`${pointer}/`));
 }
 
 function namesOf(fields: readonly Field[]): readonly string[] | undefined {

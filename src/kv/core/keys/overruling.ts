@@ -28,7 +28,7 @@ export function tombstoneOf<Op>(base: Write<Op>): Write<Op> {
 }
 
 /** The time of day at which a write was made. */
-function dateMadeOf<Op>(write: Write<Op>): number {
+export function dateMadeOf<Op>(write: Write<Op>): number {
   const { date, acceptTime } = write;
   return date === undefined ? madeOf(write) : date - (acceptTime - madeOf(write)) / AHEAD_RATE;
 }

@@ -28,7 +28,7 @@ export function acceptOfDevice<Op, Value>(
   for (const write of placed) {
     const base = log.storage.base(write.key);
     if (base !== null) log.ledger.arrived(write, base, { isClaimed: true, mayHaveSeenBase: false });
-    if (saw.isTimed === true) listIfLate(log, write, saw.times.get(write.key) ?? 0);
+    if (saw.isTimed === true) listIfLate(log, write, saw.times.get(write.key) ?? 0, saw.revived?.get(write.key));
   }
 }
 

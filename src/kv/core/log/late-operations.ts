@@ -13,18 +13,25 @@ import type { WriteLog } from './write-log.js';
  */
 
 /**
- * Lists an accepted operation as late, if it has changed the value after a put or delete that was made later. One open
- * conflict stands for all such operations. `saw` is the accept time of the value that the device had.
+ * Lists an accepted operation as late, if it has changed the value after a put or delete that was made later, or revives
+ * what the write `removal` had removed. One open conflict stands for all such operations. `saw` is the accept time of the
+ * value that the device had.
  */
-export function listIfLate<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, saw: number): void {
+export function listIfLate<Op, Value>(
+  log: WriteLog<Op, Value>,
+  write: Write<Op>,
+  saw: number,
+  removal?: Write<unknown>,
+): void {
   const { key, operation } = write;
   const { machine } = log.rules;
-  if (machine.isBlind(operation) || machine.outdatedOf(operation) !== null) return;
-  const start = startMadeAfter(log, write);
-  if (start === null && !followsForgottenDelete(log, key, saw)) return;
+  if (machine.isBlind(operation) || (machine.outdatedOf(operation) !== null && removal === undefined)) return;
+  const later = startMadeAfter(log, write);
   // A patch conflicts with a put field by field.
-  if (machine.isPatch(operation) && start !== null && !machine.isDelete(start.operation)) return;
+  const isByField = machine.isPatch(operation) && later !== null && !machine.isDelete(later.operation);
+  if (removal === undefined && (later === null ? !followsForgottenDelete(log, key, saw) : isByField)) return;
 
+  const start = removal ?? later;
   const since = start === null ? 0 : (start.summary?.anchor ?? start).acceptTime;
   const standsForIt = (it: Conflict<Op>): boolean =>
     it.rule === 'late' && it.lost.stamp.acceptTime > since && !isDismissed(log, it);

@@ -56,7 +56,7 @@ export class Conflicts<Op, Value> {
     const { told } = from;
     if (!log.conflicts.refresh(prefix, JUDGED_KEYS_MAX)) return emptyReply(from, true);
     const end = (from.after === null ? log.seen : from.target).join(told);
-    const { all } = log.conflicts;
+    const all = log.conflicts.under(prefix);
     const isNew = (listed: Listed): boolean =>
       listed.key.startsWith(prefix) && !this.#isCovered(listed, told) && !this.#isHidden(listed);
     const start = countBefore(all.length, (at) => this.#isPassed(all[at] as Listed, from));

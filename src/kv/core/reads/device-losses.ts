@@ -1,9 +1,9 @@
 import { deviceOfClient } from '../../../base/device-id.js';
+import { leavesOf } from '../../../base/fields.js';
 import type { Origin } from '../../../base/ids.js';
-import type { Listed } from '../conflicts/conflict-index.js';
+import type { Explained, Listed } from '../conflicts/conflict-index.js';
 import { unfold } from '../keys/trail.js';
 import type { WriteLog } from '../log/write-log.js';
-import type { Conflict } from '../messages/conflict.js';
 import { findLast, withoutRange } from '../model/history.js';
 import type { Write } from '../model/write.js';
 import { JUDGED_KEYS_MAX } from './conflict-listing.js';
@@ -24,9 +24,25 @@ export class DeviceLosses<Op, Value> {
     return this.#log.conflicts.on(key);
   }
 
+  /** The number of writes that a search of the key may replay. */
+  lengthOf(key: string): number {
+    return this.#log.storage.view(key).length;
+  }
+
   /** Adds the operation and the fields. */
-  inFull(listed: Listed): Conflict<Op> {
-    return this.#log.conflicts.withOperation(listed);
+  inFull(listed: Listed): Explained<Op> {
+    return this.#log.conflicts.explained(listed);
+  }
+
+  /** False if the loser has at most one field, or is no JSON object. */
+  mayLoseMore(listed: Listed): boolean {
+    return leavesOf(this.#log.rules.machine.fieldsOf(this.operationOf(listed))).length > 1;
+  }
+
+  /** The losing operation, as its writer made it. */
+  operationOf(listed: Listed): Op {
+    const operation = this.#log.conflicts.operationOf(listed);
+    return this.#log.rules.machine.outdatedOf(operation)?.original ?? operation;
   }
 
   /** The milliseconds that have passed of the time for which a conflict is kept. */
@@ -51,13 +67,14 @@ export class DeviceLosses<Op, Value> {
   /** The open conflicts that a device has lost on a key. None if `lostBy` would not search the key. */
   lostOn(device: string, key: string): readonly Listed[] {
     const isOfDevice = ({ lost }: Listed): boolean => deviceOfClient(lost.client) === device;
-    if (!this.hasWriteOf(device, key) && !this.#log.ledger.on(key).some(isOfDevice)) return [];
+    if (!this.hasWriteOf(device, key)) return [];
     return this.on(key).filter((listed) => listed.rule !== 'late' && isOfDevice(listed));
   }
 
-  /** True if the key is searched, and has a write of the device that may yet lose. */
+  /** True if the key is searched, and has a write of the device that may yet lose, or lose a further field. */
   hasWriteOf(device: string, key: string): boolean {
-    const { storage, rules, histories } = this.#log;
+    const { storage, rules, histories, ledger } = this.#log;
+    if (ledger.on(key).some(({ lost }) => deviceOfClient(lost.client) === device)) return true;
     const { isBlind, isPatch } = rules.machine;
     const history = storage.view(key);
     const isOfDevice = ({ client }: Write<Op>): boolean => deviceOfClient(client) === device;

@@ -1,5 +1,5 @@
 import type { ClientId } from '../../../base/ids.js';
-import { foldHistory, positionOf, startOf, writeAt } from '../keys/key-history.js';
+import { foldHistory, startOf, writeAt } from '../keys/key-history.js';
 import { outcomesOf } from '../keys/outcomes.js';
 import { madeOf } from '../keys/overruling.js';
 import { mergeWrites, unfold } from '../keys/trail.js';
@@ -7,10 +7,12 @@ import { madeAtOf } from '../log/device-writes.js';
 import { followsForgottenDelete } from '../log/late-operations.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { BatchRequest, DeviceKnowledge } from '../messages/messages.js';
-import { countEarlier, type History, withoutRange } from '../model/history.js';
+import { countEarlier, countUpTo, findLast, type History, withoutRange } from '../model/history.js';
 import { listOf } from '../model/sequences.js';
-import { type Write, withOperation } from '../model/write.js';
+import type { VersionVector } from '../model/version-vector.js';
+import { type AcceptStamp, hasSameStamp, nameStamp, type Write, withOperation } from '../model/write.js';
 import type { AcceptClock } from '../time/clock.js';
+import { MadeOrder } from './made-order.js';
 
 /** A write is stamped shortly after it is judged, and a value may expire in between. */
 const STAMPING_MS = 10;
@@ -23,16 +25,34 @@ export type DeviceBatch<Op> = BatchRequest<Op> & { readonly saw: DeviceKnowledge
 export interface UnseenChange<Op> {
   /** A put, delete, total, patch or set change. Any other operation is replaced by the total that it left. */
   readonly operation: Op;
-  /** `earlier` and `later` are writes of others, by when they were made. */
-  readonly kind: 'own' | 'earlier' | 'later';
+  /** Null for a delete that is forgotten. */
+  readonly write: Write<Op> | null;
+  readonly isOwn: boolean;
+  /** The accept time at which it was made. */
+  readonly made: number;
   /** True if compaction has dropped an earlier unseen write. */
   readonly followsGap: boolean;
+}
+
+/** The writes that a call of `UnseenChanges.of` has examined: those that `seen` covers, up to the accept time `last`. */
+export interface UnseenCursor {
+  readonly seen: VersionVector;
+  readonly last: number;
+}
+
+export interface UnseenPage<Op> {
+  readonly changes: readonly UnseenChange<Op>[];
+  /** True if the changes follow those up to the given cursor. Otherwise they replace them. */
+  readonly isContinued: boolean;
+  readonly cursor: UnseenCursor | null;
 }
 
 /** Finds what has happened to a key while a write on it waited at its device. */
 export class UnseenChanges<Op, Value> {
   readonly #log: WriteLog<Op, Value>;
   readonly #clock: AcceptClock;
+  /** By the index of a long history, the order of a part of it. */
+  readonly #orders = new WeakMap<object, { start: number; end: number; last: AcceptStamp; order: MadeOrder<Op> }>();
 
   constructor(log: WriteLog<Op, Value>, clock: AcceptClock) {
     this.#log = log;
@@ -72,71 +92,132 @@ export class UnseenChanges<Op, Value> {
       : undefined;
   }
 
-  /** The unseen writes on a key whose operations `matter`, in order. Empty if none of them was made after the batch. */
-  of(batch: DeviceBatch<Op>, key: string, matter: (operation: Op) => boolean): readonly UnseenChange<Op>[] {
-    const log = this.#log;
-    const { machine, order } = log.rules;
-    const saw = batch.saw.times.get(key) ?? 0;
-    const made = madeAtOf(log, [{ key, ...batch }], batch.after, batch.saw);
-    const isOwn = (it: Write<Op>): boolean => it.client === batch.client || batch.saw.isEarlier(it);
-    const isLater = (it: Write<Op>): boolean => madeOf(it) > made && !isOwn(it) && matter(it.operation);
-
-    const { floor, writes: trail } = unfold(log.baseOrTombstone(key), log.rules);
-    const isForgotten = followsForgottenDelete(log, key, saw);
-    const hasLater = (writes: History<Op>, end = writes.length): boolean =>
-      end > 0 && writes.slice(countEarlier(writes, made), end).some(isLater);
-    const end = log.histories.endOfLaterMade({ key, client: batch.client }, made);
-    if (!isForgotten && !hasLater(listOf(floor)) && !hasLater(trail) && !hasLater(log.storage.view(key), end))
-      return [];
-
-    const history = this.withoutBacklog(key, batch.client).slice();
-    const takesEffect = (it: Write<Op>): boolean =>
-      log.histories.takesEffect(key, positionOf(log.storage.view(key), it, order));
-    const effective = history.filter(
-      (it) => it.acceptTime > saw && matter(it.operation) && log.seen.includes(it) && takesEffect(it),
-    );
-    const all = mergeWrites(history, trail, order);
-    const unseen = [...listOf(floor), ...mergeWrites(effective, trail, order)].filter(
-      (it) => it.acceptTime > saw && it.valueDropped !== true && matter(it.operation),
-    );
-    const changes = this.#withResults(unseen, floor, all).map((write): UnseenChange<Op> => {
-      const { operation, overToo = [] } = write;
-      if (!isLater(write)) return { operation, kind: isOwn(write) ? 'own' : 'earlier', followsGap: false };
-      const from = Math.max(saw, floor?.acceptTime ?? 0);
-      const followsGap = overToo.some((it) => it.acceptTime > from && writeAt(all, it, order) === undefined);
-      return { operation, kind: 'later', followsGap: followsGap && machine.isPatch(operation) };
-    });
-    if (isForgotten) changes.unshift({ operation: machine.total(undefined, null), kind: 'later', followsGap: false });
-    return changes;
+  /** The accept time at which a batch counts as made on a key. */
+  madeAt(batch: DeviceBatch<Op>, key: string): number {
+    return madeAtOf(this.#log, [{ key, ...batch }], batch.after, batch.saw);
   }
 
   /**
-   * The history of a key, without the older part of the client's last run of writes. The writes before that run are
-   * omitted too if no other client has made one after the time `made`.
+   * The unseen writes on a key that may have changed it, in order. Empty if all are of the batch's writer. Each write of a
+   * backlog passes the cursor of the one before it, so that the history is read once.
    */
-  withoutBacklog(key: string, client: ClientId, made = 0): History<Op> {
-    const history = this.#log.storage.view(key);
-    const end = this.#log.histories.endOfLaterMade({ key, client }, made);
-    return withoutRange(history, end, history.length - OWN_WRITES_MAX);
+  of(batch: DeviceBatch<Op>, key: string, from: UnseenCursor | null): UnseenPage<Op> {
+    const log = this.#log;
+    const { machine, order } = log.rules;
+    const saw = batch.saw.times.get(key) ?? 0;
+    const view = log.storage.view(key);
+    const index = log.histories.indexOf(key);
+    const base = log.baseOrTombstone(key);
+    const isOwn = (it: Write<Op>): boolean => it.client === batch.client || batch.saw.isEarlier(it);
+    const matters = ({ operation, valueDropped }: Write<Op>): boolean =>
+      valueDropped !== true && machine.dismissed(operation) === null && machine.outdatedOf(operation)?.isVoid !== true;
+    const loggedAfter = (time: number): readonly Write<Op>[] => {
+      const start = countUpTo(view, time);
+      return view
+        .slice(start)
+        .filter((it, at) => matters(it) && log.seen.includes(it) && log.histories.takesEffect(key, start + at));
+    };
+    const cursor = (): UnseenCursor => ({ seen: log.seen.clone(), last: Math.max(view.at(-1)?.acceptTime ?? 0, saw) });
+
+    if (
+      from !== null &&
+      index !== null &&
+      (base?.acceptTime ?? 0) <= from.last &&
+      this.#continues(from, index.latest)
+    ) {
+      const added = loggedAfter(from.last);
+      const changes = added.map((write) => changeOf(write, isOwn(write), false));
+      if (!added.some((it) => this.#isOpaque(it))) return { changes, isContinued: true, cursor: cursor() };
+    }
+
+    const { floor, writes: trail } = unfold(base, log.rules);
+    const isForgotten = followsForgottenDelete(log, key, saw);
+    const compacted = [...listOf(floor), ...trail].filter((it) => it.acceptTime > saw && matters(it));
+    const lastOfOthers =
+      index?.authors.lastOfOthers(batch.client) ?? findLast(view, (it) => it.client !== batch.client)?.acceptTime ?? 0;
+    if (!isForgotten && lastOfOthers <= saw && compacted.every(isOwn))
+      return { changes: [], isContinued: false, cursor: null };
+
+    const unseen = mergeWrites(loggedAfter(saw), compacted, order);
+    const has = (stamp: AcceptStamp): boolean =>
+      log.get({ key, ...stamp }) !== undefined || writeAt(trail, stamp, order) !== undefined;
+    const isGap = (it: AcceptStamp): boolean =>
+      it.acceptTime > Math.max(saw, floor?.acceptTime ?? 0) && it.acceptTime <= log.baseTime && !has(it);
+    const changes = this.#withResults(unseen, floor, () => mergeWrites(view.slice(), trail, order)).map((write) =>
+      changeOf(write, isOwn(write), machine.isPatch(write.operation) && write.overToo?.some(isGap) === true),
+    );
+    if (isForgotten) {
+      const operation = machine.total(undefined, null);
+      changes.unshift({ operation, write: null, isOwn: false, made: Number.POSITIVE_INFINITY, followsGap: false });
+    }
+    return { changes, isContinued: false, cursor: cursor() };
+  }
+
+  /** True if each write on a key that was claimed since the cursor follows it. `latest` covers the key's writes. */
+  #continues({ seen, last }: UnseenCursor, latest: VersionVector): boolean {
+    return [...latest.entries()].every(
+      ([origin, time]) => Math.min(time, this.#log.seen.get(origin)) <= seen.get(origin) || seen.get(origin) >= last,
+    );
+  }
+
+  #isOpaque({ operation }: Write<Op>): boolean {
+    const { isBlind, editOf } = this.#log.rules.machine;
+    return !isBlind(operation) && editOf(operation) === undefined;
+  }
+
+  /**
+   * The writes on a key that may decide where a client's write of this `date` stands, in order. Those up to the accept time
+   * `from` do not, and neither does the older part of the client's last run.
+   */
+  deciding(key: string, client: ClientId, date: number, from: number): History<Op> {
+    const { storage, histories, order } = this.#log;
+    const history = storage.view(key);
+    const end = histories.endOfLaterMade({ key, client }, from);
+    const start = countUpTo(history, from);
+    const index = histories.indexOf(key);
+    if (index === null || end - start <= OWN_WRITES_MAX)
+      return withoutRange(history, end, history.length - OWN_WRITES_MAX);
+
+    // Another client has a backlog too.
+    const last = history.at(end - 1) as Write<Op>;
+    let known = this.#orders.get(index);
+    if (known === undefined || known.end !== end || known.start > start || !hasSameStamp(known.last, last)) {
+      known = { start, end, last, order: new MadeOrder(history.slice(start, end)) };
+      this.#orders.set(index, known);
+    }
+    return [
+      ...known.order.around(date).toSorted(order),
+      ...history.slice(Math.max(end, history.length - OWN_WRITES_MAX)),
+    ];
   }
 
   /**
    * Only a replay shows what a put-if-absent or a merge procedure has done. The last one with an effect becomes the total
-   * that it left, and the others are omitted. `floor` and `all` are the whole history.
+   * that it left, and the others are omitted. `floor` and `history` are the whole history.
    */
-  #withResults(writes: readonly Write<Op>[], floor: Write<Op> | null, all: readonly Write<Op>[]): readonly Write<Op>[] {
+  #withResults(
+    writes: readonly Write<Op>[],
+    floor: Write<Op> | null,
+    history: () => readonly Write<Op>[],
+  ): readonly Write<Op>[] {
     const { rules } = this.#log;
-    const { isBlind, editOf, total } = rules.machine;
-    const opaque = new Set(writes.filter(({ operation }) => !isBlind(operation) && editOf(operation) === undefined));
+    const { total } = rules.machine;
+    const opaque = new Set(writes.filter((it) => this.#isOpaque(it)).map(nameStamp));
     if (opaque.size === 0) return writes;
 
-    const replayed = all.slice(0, all.findLastIndex((it) => opaque.has(it)) + 1);
+    const all = history();
+    const replayed = all.slice(0, all.findLastIndex((it) => opaque.has(nameStamp(it))) + 1);
     const fates = outcomesOf(floor, replayed, rules).writes;
-    const last = replayed.findLastIndex((it, at) => opaque.has(it) && fates[at]?.kind !== 'no-effect');
+    const last = replayed.findLastIndex((it, at) => opaque.has(nameStamp(it)) && fates[at]?.kind !== 'no-effect');
     const result = foldHistory(floor, replayed, rules, last + 1);
     return writes.flatMap((it) => {
-      if (!opaque.has(it)) return it;
-      return it === replayed[last] && result?.kind === 'value' ? withOperation(it, total(result.value, null)) : [];
+      if (!opaque.has(nameStamp(it))) return it;
+      const isLast = last >= 0 && hasSameStamp(it, replayed[last] as Write<Op>);
+      return isLast && result?.kind === 'value' ? withOperation(it, total(result.value, null)) : [];
     });
   }
+}
+
+function changeOf<Op>(write: Write<Op>, isOwn: boolean, followsGap: boolean): UnseenChange<Op> {
+  return { operation: write.operation, write, isOwn, made: madeOf(write), followsGap };
 }

@@ -117,6 +117,7 @@ export class SimDeviceStorage {
     for (const id of dropPages) set(data.pages, id, undefined);
     for (const number of data.journal.keys()) if (number < journalBefore) set(data.journal, number, undefined);
     for (const number of data.outbox.keys()) if (number <= outboxUpTo) set(data.outbox, number, undefined);
+    for (const number of commit.dropRecords ?? []) set(data.outbox, number, undefined);
     this.#undo = isDurable === true ? [] : [...this.#undo.slice(1 - UNFLUSHED_MAX), undo];
     return succeed(true);
   }

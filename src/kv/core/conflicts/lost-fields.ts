@@ -106,7 +106,10 @@ function setAgain<Op, Value>(
   { machine, order }: KeyRules<Op, Value>,
 ): readonly (Fields | undefined)[] {
   if (!isDeviceClient(lost.client)) return [];
-  const unaware = later.filter((it) => madeOf(it) < lost.stamp.acceptTime && it.client === lost.client);
+  // A second server may have accepted an earlier write of the device again, after the loser.
+  const [loser] = evidence.writes().flatMap((it) => writeAt(it, lost.stamp, order) ?? []);
+  const isNext = (it: Write<Op>): boolean => it.client === lost.client && it.clientTime > (loser?.clientTime ?? 0);
+  const unaware = later.filter((it) => isNext(it) && madeOf(it) < lost.stamp.acceptTime);
   const isAlike = (it: Conflict<Op>): boolean =>
     it.lost.client === lost.client &&
     it.winner?.stamp.acceptTime === winner?.stamp.acceptTime &&

@@ -1,4 +1,4 @@
-import { CLOCK_ERROR_MS, LATEST_CLOCK_MS } from '../../base/limits.js';
+import { ARCHIVE_KEYS, CLOCK_ERROR_MS, LATEST_CLOCK_MS } from '../../base/limits.js';
 import { droppedAt } from '../../kv/core/keys/trail.js';
 import { dateOf, type Write } from '../../kv/core/model/write.js';
 import type { Replica } from '../../kv/core/replica/replica.js';
@@ -130,6 +130,8 @@ export class ExpiryCheck {
   #accepted(id: string, write: Write<KvOperation>, clocks: KnownClocks): void {
     const { operation, summary } = write;
     if (summary !== undefined || write.valueDropped === true) return;
+    // The ledger stores the conflict of a late write under that write's stamp, without a date.
+    if (write.key.startsWith(ARCHIVE_KEYS)) return;
     // An operation on a dropped value takes the date of its expiry.
     const isRaised = write.date !== undefined && write.date <= this.droppedUpTo;
     const most = isRaised ? Number.POSITIVE_INFINITY : clocks.errorMsMax;

@@ -327,7 +327,8 @@ export interface Calls {
   dismissAll: [{ at: string; prefix: string; cursor: string }, Resolved];
   /** Restores the write and dismisses its conflict. Returns the stamp of the key's value afterwards. */
   restore: [{ at: string; key: string; stamp: string; over: string }, string];
-  dismiss: [{ at: string; key: string; stamp: string }, null];
+  /** A conflict that has lost other `fields` than these by now stays listed. */
+  dismiss: [{ at: string; key: string; stamp: string; fields?: readonly string[] }, null];
   tree: [{ path: string; from: string }, Page<NodeRow> & FromGroup & { node: NodeRow | null }];
   groupKeys: [{ prefix: string; from: string }, Page<NodeRow> & FromGroup];
   locks: [{ path: string }, FromGroup & LocksView];

@@ -1,5 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import { nameStamp } from '../../src/kv/core/model/write.js';
+import { runHere } from '../cli/here.js';
 import { caller, embedded, running } from './running.js';
 
 test('all conflicts are resolved key by key, without those that arrive after the question', async () => {
@@ -53,4 +55,58 @@ test('all conflicts are resolved key by key, without those that arrive after the
   await winner.putIfAbsent('count', 'unseen');
   expect((await call('dismissAll', { ...all, cursor: asked.cursor })).count).toBe(asked.count - 1);
   expect(await listed()).toEqual(['count']);
+});
+
+/** A till's writes have lost to those of the depot, which has written each key again since. */
+async function lostAndWrittenAgain() {
+  const [{ replica, at }, till] = await Promise.all(['depot', 'till'].map((id) => embedded(id)));
+  const [depot, loser] = [replica.session(), till.replica.session()];
+  await loser.merge('form', '{"roof":"leaks","wall":"damp"}', 'json-merge-patch@1');
+  await loser.put('note', 'lost');
+  await loser.put('sheet', '{"roof":"leaks"}');
+  await sleep(5);
+  await depot.merge('form', '{"roof":"fine"}', 'json-merge-patch@1');
+  await depot.put('note', 'winner');
+  await depot.put('sheet', '{"roof":"fine"}');
+  await replica.link('till', till.at);
+  await expect.poll(() => depot.conflicts().count()).toBe(3);
+  await depot.put('note', 'later');
+  for (const key of ['form', 'sheet']) await depot.merge(key, '{"door":"jammed"}', 'json-merge-patch@1');
+  const values = () => Promise.all(['form', 'note', 'sheet'].map(async (key) => (await depot.get(key)).value));
+  return { depot, at, values };
+}
+const RESTORED = ['{"roof":"leaks","wall":"damp","door":"jammed"}', 'lost', '{"roof":"leaks","door":"jammed"}'];
+const parsed = (texts) => texts.map((it) => (it.startsWith('{') ? JSON.parse(it) : it));
+
+test('the console shows a later value that a restore replaces, and otherwise writes only the lost fields', async () => {
+  const { at, values } = await lostAndWrittenAgain();
+  const call = await caller((await running(['console', '--at', at])).first.console);
+  const { rows } = await call('conflicts', { at: 'depot', prefix: '', from: '' });
+  expect(rows).toMatchObject([
+    { key: 'form', isReplacing: false, fields: ['/roof'] },
+    { key: 'note', isReplacing: true, fields: null, current: { value: { text: 'later' } } },
+    { key: 'sheet', isReplacing: false, fields: ['/roof'] },
+  ]);
+
+  const [, { loser, winner }] = rows;
+  const unseen = call('restore', { at: 'depot', key: 'note', stamp: loser.stamp, over: winner.stamp });
+  await expect(unseen).rejects.toMatchObject({ code: 'ERR_CONFLICT' });
+  // This list is out of date, since it lacks the roof.
+  await call('dismiss', { at: 'depot', key: 'form', stamp: rows[0].loser.stamp, fields: [] });
+  await call('dismiss', { at: 'depot', key: 'sheet', stamp: rows[2].loser.stamp, fields: ['/roof'] });
+  const left = (await call('conflicts', { at: 'depot', prefix: '', from: '' })).rows;
+  expect(left.map(({ key }) => key)).toEqual(['form', 'note']);
+
+  for (const { key, loser, current } of left)
+    await call('restore', { at: 'depot', key, stamp: loser.stamp, over: current.stamp });
+  expect(parsed(await values())).toEqual(parsed(RESTORED.with(2, '{"roof":"fine","door":"jammed"}')));
+});
+
+test('barista restore prints a later value that it replaces, and otherwise writes only the lost fields', async () => {
+  const { depot, at, values } = await lostAndWrittenAgain();
+  const remarks = [];
+  for (const { key, lost } of await depot.conflicts().toArray())
+    remarks.push((await runHere(['restore', key, nameStamp(lost.stamp), '--at', at])).error);
+  expect(remarks).toEqual(['', expect.stringContaining('"later"'), '']);
+  expect(parsed(await values())).toEqual(parsed(RESTORED));
 });

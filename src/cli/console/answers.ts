@@ -37,7 +37,7 @@ const FIELDS: { readonly [Name in CallName]: Readonly<Record<keyof RequestOf<Nam
   restoreAll: { at: 'string', prefix: 'string', cursor: 'string' },
   dismissAll: { at: 'string', prefix: 'string', cursor: 'string' },
   restore: { at: 'string', key: 'string', stamp: 'string', over: 'string' },
-  dismiss: { at: 'string', key: 'string', stamp: 'string' },
+  dismiss: { at: 'string', key: 'string', stamp: 'string', fields: 'list?' },
   tree: { path: 'string', from: 'string' },
   groupKeys: { prefix: 'string', from: 'string' },
   locks: { path: 'string' },

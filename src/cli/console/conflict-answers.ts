@@ -1,11 +1,12 @@
 import { BaristaError } from '../../base/errors.js';
 import type { Author, Loss, PastWrite } from '../../client/library.js';
 import type { ConflictRow, Page, ReplyOf, RequestOf } from '../../console/calls.js';
+import { onlyLost } from '../../kv/machine/kv-restoring.js';
 import type { Answers } from './answers.js';
 import type { ClusterWatch } from './cluster-watch.js';
 import type { Probe } from './probe.js';
 import { conflictsAt, cursorNow, dismissAll, isReplacing, restoreAll, restoreOne } from './resolving.js';
-import { checkUnchanged, readHistory, readKey, refusalToWrite, stampIn, write } from './store-calls.js';
+import { checkUnchanged, newSession, readHistory, readKey, refusalToWrite, stampIn, write } from './store-calls.js';
 import { aroundDifference, authoredView, carriedBy, SHOWN_BYTES, storedView } from './views.js';
 
 const PAGE_CONFLICTS = 25;
@@ -32,8 +33,10 @@ export function conflictAnswers(watch: ClusterWatch): Answers<'conflicts' | 'res
       await checkUnchanged(probe, key, over);
       return restoreOne(probe, key, lost);
     },
-    async dismiss({ at, key, stamp }) {
-      await write(watch.at(at), (session) => session.dismiss(key, stampIn(stamp)));
+    async dismiss({ at, key, stamp, fields }) {
+      const [probe, lost] = [watch.at(at), { stamp: stampIn(stamp) }];
+      if (fields === undefined) await write(probe, (session) => session.dismiss(key, lost.stamp));
+      else await (await newSession(probe)).dismiss([{ key, lost, fields }]);
       return null;
     },
   };
@@ -92,9 +95,20 @@ async function rowOf(
     winner: winner && authoredView(winner, won, probe.clock, shown),
     fields: fields ?? null,
     current: current && storedView(current, probe.clock, SHOWN_BYTES.beside),
-    isReplacing: isReplacing(operation),
+    isReplacing: isReplacing(operation) && !isByField(operation, fields, current?.value),
     refusal: refusalToWrite(probe, key),
   };
+}
+
+/** True if a restore of a whole value writes only some of its fields. */
+function isByField(
+  operation: Loss<Uint8Array>['operation'],
+  fields?: readonly string[],
+  current?: Uint8Array,
+): boolean {
+  if (!('value' in operation)) return false;
+  const whole = { kind: 'put', value: operation.value } as const;
+  return (onlyLost(whole, fields, current) ?? whole) !== whole;
 }
 
 /** Returns null if the write was compacted away, or its value was discarded. */

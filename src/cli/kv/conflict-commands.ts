@@ -206,14 +206,14 @@ Examples:
     .addHelpText(
       'after',
       `
-Restoring a write: a write that set a value becomes an unconditional put, with
-its time to live. A JSON merge patch is applied again. Any other operation, such
-as an increment or an add-to-list merge, is repeated, unless it is still in
-effect, as a "late" one is. If the write is neither in the log nor listed by
-"conflicts", the command fails with ERR_GONE. The conflict of a repeated
-increment, append or merge is dismissed, so that it counts once. Any other stays
-listed until "barista dismiss". Prints nothing, or a remark if the write has no
-effect.
+Restoring a write: if its conflict has "fields", only those are written. Any
+other write that set a value becomes an unconditional put, with its time to
+live. Any other operation, such as a patch or an increment, is repeated, unless
+it is still in effect, as a "late" one is. If the write is neither in the log
+nor listed by "conflicts", the command fails with ERR_GONE. The conflict of a
+repeated increment, append or merge is dismissed, so that it counts once. Any
+other stays listed until "barista dismiss". Prints a remark if the write has no
+effect, or the value that it replaces if that was written after the winner.
 
 Restoring a backup: of a directory or of several files, the latest complete
 backup is used. The whole file is verified first. Afterwards, start a replica

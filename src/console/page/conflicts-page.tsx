@@ -154,8 +154,8 @@ function lifetimeOf({ expires }: Stored): string {
 
 /** Says what a restore does to the key. */
 function effectOf({ loser, current, fields, isReplacing }: ConflictRow): string {
-  const isByField = fields !== null && current !== null && loser.ttlMs === null && current.expires == null;
-  if (isByField) return 'This writes the fields that lost, and keeps the others.';
+  if (!isReplacing && fields !== null && current !== null)
+    return 'This writes the fields that lost, and keeps the others.';
   if (!isReplacing) return 'The operation is applied to the current value, which keeps its time to live.';
   if (loser.value === null) return 'This deletes the key.';
   const write = current === null ? 'This creates the key' : 'This replaces the current value';
@@ -192,10 +192,10 @@ function ResolveDialog({ verb, at, rows, onClose }: Resolution & { readonly onCl
   const progress = useRef({ done: 0, stamps: new Map<string, string>() }).current;
   const action = async (): Promise<void> => {
     try {
-      for (const { key, loser, current } of rows.slice(progress.done)) {
+      for (const { key, loser, current, fields } of rows.slice(progress.done)) {
         const request = { at, key, stamp: loser.stamp };
         const over = progress.stamps.get(key) ?? current?.stamp ?? '';
-        if (verb === 'Dismiss') await call('dismiss', request);
+        if (verb === 'Dismiss') await call('dismiss', { ...request, ...(fields && { fields }) });
         else progress.stamps.set(key, await call('restore', { over, ...request }));
         progress.done += 1;
       }

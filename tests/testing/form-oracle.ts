@@ -75,7 +75,9 @@ export function storiesOf(count, scripts, isEveryWay) {
 }
 
 /** The value after the syncs; undefined if the stories leave it open. */
-function expectedValue({ scripts, edits }, { order, isBlank, hasBackend }) {
+function expectedValue({ scripts, edits }, { order, isBlank, hasBackend, isCutOff }) {
+  // A server that lacks the other edits applies each in the order of arrival.
+  if (isCutOff && order.some((person, at) => person !== at)) return undefined;
   const hasPut = (person) => scripts[person].some(([save]) => save === 'put');
   // Without a put, each field has its last edit, whatever the order.
   if (order.length === 1 || !order.some(hasPut)) return Object.assign({}, BLANK, ...edits);
@@ -89,14 +91,19 @@ function expectedValue({ scripts, edits }, { order, isBlank, hasBackend }) {
 
 /** Plays stories with a build of the library, and returns each difference from the expected outcome. */
 export async function play({ createCluster, json }, stories, setting) {
-  const { order, isBlank, isStamped, hasBackend, waitMs } = setting;
+  const { order, isBlank, isStamped, hasBackend, waitMs, isCutOff } = setting;
   const cluster = createCluster({ seed: 1 });
   const server = await cluster.openReplica({ id: 'office' });
-  await cluster.openReplica({ id: 'depot' });
+  const depot = await cluster.openReplica({ id: 'depot' });
   const office = server.session().collection('job/', json());
+  const isAtDepot = (person) => isCutOff && person === 1;
   const people = [];
   for (const user of NAMES.slice(0, order.length)) {
-    const device = await cluster.openDevice({ user, servers: ['office'], follow: ['job/'] });
+    const device = await cluster.openDevice({
+      user,
+      servers: [isAtDepot(people.length) ? 'depot' : 'office'],
+      follow: ['job/'],
+    });
     people.push({ user, device, jobs: device.collection('job/', json()) });
   }
   const wait = async () => {
@@ -107,7 +114,15 @@ export async function play({ createCluster, json }, stories, setting) {
   if (!isBlank) await Promise.all(played.map(({ key }) => office.put(key, nested(BLANK))));
   await cluster.converge();
 
-  cluster.partition(...people.map(({ device }) => [device]));
+  /** Cuts off these people, and the depot with its own device. */
+  const cut = (offline) => {
+    const aboard = people.filter((_, person) => isAtDepot(person) && !offline.includes(person));
+    const side = isCutOff ? [[depot, ...aboard.map(({ device }) => device)]] : [];
+    cluster.partition(...offline.map((person) => [people[person].device]), ...side);
+  };
+  if (isCutOff) await cluster.advance(60_000);
+  cut(order);
+  if (isCutOff) await cluster.advance(120_000);
   for (const [person, { user, jobs }] of people.entries()) {
     await cluster.advance(2_000);
     if (isBlank) await Promise.all(played.map(({ key }) => jobs.putIfAbsent(key, nested(BLANK))));
@@ -143,8 +158,7 @@ export async function play({ createCluster, json }, stories, setting) {
   const isAnswer = (kind) => kind !== 'putIfAbsent';
   const storyOf = ({ writes }) => byKey.get(writes[0].key.slice('job/'.length));
   for (const [at, arriving] of order.entries()) {
-    const offline = order.slice(at + 1).map((person) => [people[person].device]);
-    if (offline.length > 0) cluster.partition(...offline);
+    if (at < order.length - 1 || isCutOff) cut(order.slice(at + 1));
     else cluster.heal();
     await cluster.converge();
     for (const person of at < order.length - 1 ? order.slice(0, at + 1) : []) {
@@ -157,6 +171,11 @@ export async function play({ createCluster, json }, stories, setting) {
   }
   stop.abort();
   await reacting;
+  if (isCutOff) {
+    cluster.heal();
+    await cluster.converge();
+    await wait();
+  }
   await cluster.converge();
 
   const differences = [];

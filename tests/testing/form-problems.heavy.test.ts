@@ -8,6 +8,8 @@ import { createCluster } from '../../src/testing/library.js';
 /* The stories of a form that the oracle in form-oracle.ts does not have: removals, permissions, several servers and costs. */
 
 const jobs = (store) => (store.session?.() ?? store).collection('job/', json());
+/** A server notices within this time that it is cut off. */
+const CUT_OFF_MS = 120_000;
 const fieldsOf = (list) => list.map(({ fields }) => fields);
 
 /** An office, a ship, and devices that have the job `1` and are offline. Ben's syncs with the server `bensServer`. */
@@ -64,14 +66,17 @@ describe.each([2_000, 3_600_000])('with waits of %i ms,', (waitMs) => {
       }
     });
 
-    test('is listed at both servers if its own was cut off', async () => {
+    test.each(['before', 'after'])('%s the removal is listed at both servers if its own was cut off', async (when) => {
       const { cluster, office, ship, ana, ben, wait, sync, listed } = await site(QUESTIONS, waitMs, {
         bensServer: 'ship',
       });
       cluster.partition([ana], [ben], [ship]);
-      await jobs(ben).merge('1', patch);
-      await wait();
-      await remove(office);
+      await cluster.advance(CUT_OFF_MS);
+      const steps = [() => jobs(ben).merge('1', patch), () => remove(office)];
+      for (const step of when === 'before' ? steps : steps.reverse()) {
+        await step();
+        await wait();
+      }
       await sync([ben, ship]);
       for (let round = 0; round < 2; round++) {
         await sync();
@@ -79,6 +84,86 @@ describe.each([2_000, 3_600_000])('with waits of %i ms,', (waitMs) => {
           expect(await listed(at)).toMatchObject([{ rule: 'late', operation: { value: patch } }]);
       }
     });
+  });
+
+  test.each(['connected', 'cut off'])(
+    "new fields are no revival beside a %s server's put, and hide none",
+    async (how) => {
+      const { cluster, office, ship, ana, ben, wait, sync, listed } = await site({ roof: '', wall: '' }, waitMs, {
+        bensServer: 'ship',
+      });
+      await office.put('2', { roof: '', wall: '' });
+      await sync();
+      await sync([ana], [ben], ...(how === 'connected' ? [] : [[ship]]));
+      await cluster.advance(CUT_OFF_MS);
+      for (const key of ['1', '2']) await office.put(key, { roof: 'fine' });
+      await wait();
+      for (const key of ['1', '2']) for (const door of ['j', 'ja', 'jammed']) await jobs(ben).merge(key, { door });
+      await jobs(ben).merge('2', { wall: 'damp' });
+      if (how !== 'connected') await sync([ben, ship]);
+      for (let round = 0; round < 2; round++) {
+        await sync();
+        const revival = { key: '2', rule: 'late', operation: { value: { wall: 'damp' } } };
+        expect(await listed(jobs(ship))).toMatchObject([revival]);
+        // If the ship had the put, only the ship is sure to list the revival.
+        const atOffice = await listed();
+        if (how !== 'connected' || atOffice.length > 0) expect(atOffice).toMatchObject([revival]);
+      }
+    },
+  );
+
+  test("a put at a cut-off server lists the other edits that it stood for, and its retry keeps the winner's", async () => {
+    const first = { roof: '', door: '', wall: '' };
+    const { cluster, office, ship, ana, ben, wait, sync } = await site(first, waitMs, { bensServer: 'ship' });
+    await cluster.advance(CUT_OFF_MS);
+    await sync([ben, ship]);
+    await cluster.advance(CUT_OFF_MS);
+    await jobs(ship).merge('1', { door: 'jammed' });
+    await sync([ben, ship]);
+    await jobs(ben).put('1', { ...first, door: 'jammed', roof: 'leaks' });
+    await sync([ben, ship]);
+    await wait();
+    await jobs(ana).put('1', { ...first, wall: 'damp' });
+    await sync([ben, ship]);
+    for (let round = 0; round < 2; round++) {
+      await sync();
+      expect(fieldsOf(ben.problems)).toEqual([['/roof', '/door']]);
+    }
+    await ben.problems[0].retry();
+    await sync();
+    expect(await office.get('1')).toEqual({ roof: 'leaks', door: 'jammed', wall: 'damp' });
+  });
+
+  test("a session's write that loses a further field to another session is listed again", async () => {
+    const { cluster, server, office, ship, wait, sync, listed } = await site({ roof: '', updatedAt: 0 }, waitMs);
+    const van = await cluster.openReplica({ id: 'van' });
+    await sync();
+    await sync([server], [ship], [van]);
+    for (const [at, patch] of [
+      [office, { roof: 'leaks', updatedAt: 1 }],
+      [jobs(ship), { updatedAt: 2 }],
+      [jobs(van), { roof: 'fine' }],
+    ]) {
+      await at.merge('1', patch);
+      await wait();
+    }
+    await sync([van]);
+    for (const fields of [['/updatedAt'], ['/roof', '/updatedAt']]) {
+      for (const at of [office, jobs(ship)]) expect(fieldsOf(await listed(at))).toEqual([fields]);
+      await office.dismiss(await listed());
+      expect(await listed()).toEqual([]);
+      for (let round = 0; round < 2; round++) await sync();
+    }
+    expect([await listed(), await listed(jobs(van))]).toEqual([[], []]);
+  });
+
+  test('a patch that creates a record which its device saw deleted revives nothing', async () => {
+    const { office, ana, sync, listed } = await site({ roof: '' }, waitMs);
+    await office.delete('1');
+    await sync();
+    await jobs(ana).merge('1', { roof: 'leaks' });
+    await sync();
+    expect([await office.get('1'), await listed()]).toEqual([{ roof: 'leaks' }, []]);
   });
 
   test('a new field beside a put is no conflict, and an unchanged form revives nothing', async () => {

@@ -35,6 +35,17 @@ test.each(some(settingsOf(3), 35))(
   { timeout: 120_000 },
   check(storiesOf(3, SCRIPTS.slice(0, 6), false)),
 );
+test.each([
+  { order: [0, 1], isStamped: true, waitMs: HOUR_MS },
+  { order: [1, 0], isStamped: false, waitMs: 2_000 },
+  { order: [1, 0], isStamped: true, isBlank: true, waitMs: 2_000 },
+])('two people whose servers are cut off from each other: %j', { timeout: 120_000 }, (setting) =>
+  check(storiesOf(2, SCRIPTS, false))({ isCutOff: true, ...setting }),
+);
+test('three people, of whom one has a server that is cut off', { timeout: 120_000 }, () => {
+  const stories = storiesOf(3, [SCRIPTS[0], SCRIPTS[5], SCRIPTS[11]], false);
+  return check(stories)({ isCutOff: true, order: [0, 1, 2], isBlank: true, waitMs: HOUR_MS });
+});
 
 for (const [people, scripts] of [SCRIPTS, SCRIPTS, SCRIPTS.slice(0, 7)].map((it, at) => [at + 1, it])) {
   const stories = storiesOf(people, scripts, people < 3);

@@ -156,7 +156,9 @@ function judge(story, writers, record, reports, { isInterleaved, mayListDrafts }
     const wanted = Object.assign({}, ...steps.map(({ put, patch }) => put ?? patch));
     for (const [field, text] of Object.entries(wanted)) {
       if (text === FIRST[field] || record?.[field] === text) continue;
-      const found = explain(({ value }) => value?.[field] === text);
+      // One report may have several fields, since the patches that lose to one write are one problem.
+      const found = reports.filter(({ value }) => value?.[field] === text);
+      explain((it) => found.includes(it));
       if (found.length !== 1) faults.push(`has ${found.length} reports of the ${field} of ${who}`);
       else if (record !== undefined && !found[0].fields?.includes(`/${field}`)) faults.push(`does not name ${field}`);
     }

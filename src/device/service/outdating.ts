@@ -3,18 +3,18 @@ import { type Field, type Fields, hasField, leavesOf, pointerOf, valueAt } from 
 import { isRefused } from '../../base/outcome.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
 import type { Write } from '../../kv/core/model/write.js';
-import type { DeviceBatch } from '../../kv/core/reads/unseen-changes.js';
-import type { Claimed } from '../../kv/feed/feed.js';
 import { objectIn, patchBetween, patchWith, withFieldsOf } from '../../kv/machine/json-fields.js';
 import { jsonIn } from '../../kv/machine/json-text.js';
 import { checkOperation, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
 import { dismissed } from '../../kv/machine/kv-conflicts.js';
-import { digestAt, documentFor, editOf } from '../../kv/machine/kv-edits.js';
+import { digestAt, documentFor, editOf, NO_PARENT } from '../../kv/machine/kv-edits.js';
 import { outdated } from '../../kv/machine/kv-outdated.js';
-import type { PartEdit, PushedWrite } from '../protocol/messages.js';
+import type { PartEdit } from '../protocol/messages.js';
+import type { Arrival } from './arrival.js';
+import { entriesForPeers } from './cut-off-records.js';
 import { type Entries, entriesOfForm, entriesOfOverruled, entriesOfPatch, entriesOfPut } from './repeat-records.js';
-import { documentOf, type FieldFate, type UnseenFields, type Written } from './unseen-fields.js';
+import { documentOf, type FieldFate, type Written } from './unseen-fields.js';
 
 /*
  * The edit of a write is the set of fields in which it differs from what its device showed. A patch applies only its edit,
@@ -25,20 +25,6 @@ import { documentOf, type FieldFate, type UnseenFields, type Written } from './u
 type Part = BatchPart<KvOperation>;
 type Merge = Extract<KvOperation, { kind: 'merge' }>;
 type Put = Extract<KvOperation, { kind: 'put' }>;
-
-/** A write of a device that is about to be stamped. */
-export interface Arrival extends Pick<PushedWrite, 'had' | 'edits'> {
-  readonly state: Claimed;
-  readonly now: number;
-  readonly batch: DeviceBatch<KvOperation>;
-  /** The time of day at which it was made; null if the device does not know. */
-  readonly madeMs: number | null;
-  /** The accept time at which the connection began to upload. */
-  readonly uploadingSince: number;
-  /** The put with which the same push overwrites a key afterwards. */
-  readonly finalPutOn: (key: string) => KvOperation | undefined;
-  readonly unseenOn: (key: string) => UnseenFields;
-}
 
 /** What becomes of one part of a write. */
 export interface Verdict extends Part {
@@ -60,7 +46,10 @@ export function verdictsOn(arrival: Arrival): readonly Verdict[] {
       checkOperation(verdict.operation) ?? (verdicts.length === 1 ? null : checkParts(verdicts.with(at, verdict)));
     if (verdict.operation === part.operation || excess() === null) verdicts[at] = verdict;
   }
-  return verdicts;
+  return verdicts.map((verdict, at) => {
+    const entries = entriesForPeers(arrival, arrival.batch.parts[at] as Part, at);
+    return entries.length === 0 ? verdict : { ...verdict, repeats: [...(verdict.repeats ?? []), ...entries] };
+  });
 }
 
 function asMade({ key, operation }: Part): Verdict {
@@ -100,6 +89,7 @@ function verdictOn(arrival: Arrival, part: Part, had: readonly number[], edit: P
 function verdictOnEdit(arrival: Arrival, part: Part, written: readonly Written[]): Verdict {
   const { key, operation } = part;
   const made = madeOn(arrival, key);
+  const saw = arrival.batch.saw.times.get(key) ?? 0;
   const fates = new Map(written.map((it) => [it, arrival.unseenOn(key).of(operation, it.field, it.had)]));
   const fateOf = (it: Written): FieldFate => fates.get(it) as FieldFate;
   // The device's put may lose as a whole, and its draft must not stand in its place.
@@ -109,7 +99,10 @@ function verdictOnEdit(arrival: Arrival, part: Part, written: readonly Written[]
   const isContested = (it: Written): boolean => isDraft(it) || fateOf(it).changedAt > made;
   const effectsOf = (applied: readonly Written[]): Pick<Verdict, 'repeats' | 'revives'> => {
     if (operation.kind !== 'merge') return {};
-    const revives = applied.flatMap((it) => (it.field.value === 'null' ? [] : (fateOf(it).removal ?? [])))[0];
+    const hadRecord = (it: Written): boolean => saw > 0 || (it.had ?? NO_PARENT) !== NO_PARENT;
+    const revives = applied.flatMap(
+      (it) => (it.field.value !== 'null' && hadRecord(it) && fateOf(it).removal) || [],
+    )[0];
     return { repeats: entriesOfPatch(applied, fateOf), revives };
   };
   if (!written.some((it) => it.isRepeat || isContested(it))) return { ...asMade(part), ...effectsOf(written) };

@@ -2,7 +2,14 @@ import { bytesOf } from '../../base/byte-codec.js';
 import { deviceOfClient } from '../../base/device-id.js';
 import { hasField, leavesOf, pointerOf } from '../../base/fields.js';
 import { isRefused } from '../../base/outcome.js';
-import { entriesIn, nameOfForm, nameOfLoss, repeatsKeyOf } from '../../kv/core/conflicts/repeats.js';
+import {
+  ADDED,
+  entriesIn,
+  hashOfPointer,
+  nameOfForm,
+  nameOfLoss,
+  repeatsKeyOf,
+} from '../../kv/core/conflicts/repeats.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
 import { nameStamp } from '../../kv/core/model/write.js';
 import type { DeviceBatch } from '../../kv/core/reads/unseen-changes.js';
@@ -15,7 +22,8 @@ import { documentOf, type FieldFate, type UnseenFields, type Written } from './u
 
 /* Makes the records that tell the edits of a losing write from the fields that it only repeats (repeats.ts). */
 
-export type Entries = readonly (readonly [name: string, pointers: readonly string[]])[];
+/** An entry that `replaces` another takes over its fields, and is omitted if the record lacks that one. */
+export type Entries = readonly (readonly [name: string, pointers: readonly string[], replaces?: string])[];
 type Part = BatchPart<KvOperation>;
 
 /** A device's put that meets writes which the device had not seen. */
@@ -29,6 +37,7 @@ interface Subject {
 
 /** A record has the entries of this many writes. The oldest go first. */
 const ENTRIES_MAX = 64;
+const ADDED_MAX = 256;
 const RECORD_BYTES_MAX = 32 * 1024;
 /** It outlasts the conflicts that it explains, which are kept for 30 days after their compaction. */
 const RECORD_TTL_MS = 90 * 86_400_000;
@@ -122,7 +131,13 @@ export function recordParts(
     const entries = new Map(found === null || isRefused(found) ? [] : entriesIn(fieldsIn(found.value)));
 
     const before = textOf(entries);
-    for (const [name, pointers] of repeats) entries.set(name, [...(entries.get(name) ?? []), ...pointers]);
+    for (const [name, pointers, replaces] of repeats) {
+      const taken = replaces === undefined ? [] : entries.get(replaces);
+      if (taken === undefined) continue;
+      if (replaces !== undefined) entries.delete(replaces);
+      const all = [...(entries.get(name) ?? []), ...taken, ...pointers.map(hashOfPointer)];
+      entries.set(name, name === ADDED ? all.slice(-ADDED_MAX) : all);
+    }
     const text = textOf(entries);
     const part = { key, operation: { kind: 'put', value: bytesOf(text), ttlMs: RECORD_TTL_MS } } as const;
     const fits = part.operation.value.length <= RECORD_BYTES_MAX && checkParts([...verdicts, ...parts, part]) === null;

@@ -50,7 +50,9 @@ export class FieldFate {
     const differs = digest === undefined ? !isWhole : next !== digest && !(digest === NO_PARENT && next === NO_FIELD);
     this.#digest = next;
     this.holder = isOwn ? null : write;
-    if (differs) this.removal = !isOwn && isWhole && next <= NO_FIELD ? write : null;
+    // A field that the device lacked too was not removed, but is new.
+    const isRemoved = operation.kind === 'delete' || (next <= NO_FIELD && next < (this.#had ?? digest ?? NO_PARENT));
+    if (differs || isWhole) this.removal = !isOwn && isWhole && isRemoved ? write : null;
     if (isOwn) {
       // The field has the device's own draft, as after a server that lacked the later write has accepted that.
       if (differs) this.changedAt = 0;
@@ -81,6 +83,7 @@ export class UnseenFields {
   readonly madeByOthers: number[] = [];
   readonly acceptedOwn: number[] = [];
   lastMadeByOthers = 0;
+  firstOfOthers: Write<KvOperation> | null = null;
   /** The last put, delete or total of another client. */
   lastWhole: Change | null = null;
   readonly #changes: Change[] = [];
@@ -97,6 +100,7 @@ export class UnseenFields {
       if (change.isOwn) this.acceptedOwn.push(change.write?.acceptTime ?? 0);
       else {
         this.madeByOthers.push(change.made);
+        this.firstOfOthers ??= change.write;
         this.lastMadeByOthers = Math.max(this.lastMadeByOthers, change.made);
         if (kvMachine.isBlind(change.operation)) this.lastWhole = change;
       }

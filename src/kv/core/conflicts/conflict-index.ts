@@ -18,7 +18,7 @@ import { writesIn } from './field-losses.js';
 import { type Ledger, supersedes } from './ledger.js';
 import { conflictOf, findLosers, retractedBy, withInputs } from './losers.js';
 import { type KeyEvidence, type LostFields, lostFieldsOf } from './lost-fields.js';
-import { repeatsOn } from './repeats.js';
+import { patchNotesOn, repeatsOn } from './repeats.js';
 import { tailOf } from './tail.js';
 
 /** The most keys that wait to be judged. Beyond it, they are found again by a walk through the log. */
@@ -418,7 +418,7 @@ export class ConflictIndex<Op, Value> {
     const evidence = this.#evidenceOf(key);
     return conflicts.filter((listed) => {
       const { lost, winner } = listed;
-      if (winner?.client !== lost.client && !evidence.repeats().has(nameStamp(lost.stamp))) return true;
+      if (winner?.client !== lost.client && evidence.repeats().size === 0) return true;
       const { conflict, isMoot } = this.explained(listed, evidence);
       return !isMoot || this.#log.rules.machine.isBlind(conflict.operation);
     });
@@ -449,10 +449,11 @@ export class ConflictIndex<Op, Value> {
       log.get({ key, ...lost.stamp }) === undefined && log.ledger.find(key, lost.stamp) === undefined;
     const tail = from > 0 && !before.some(isOfBase) ? tailOf(log, key, from, { hasConflicts: true }) : null;
     const rules = log.readsOthers(key) ? log.rulesUnder((write) => seen.includes(write)) : log.rules;
+    const notes = patchNotesOn(log, key);
     const losers =
       tail === null
-        ? findLosers(base, history, rules, { baseTime: log.baseTime })
-        : findLosers(tail.base, tail.writes, rules, { allEffective: true });
+        ? findLosers(base, history, rules, { baseTime: log.baseTime, notes })
+        : findLosers(tail.base, tail.writes, rules, { allEffective: true, notes });
     const last = tail === null ? undefined : log.storage.view(key).at(tail.start - 1);
     const isEarlier = (stamp: AcceptStamp): boolean => last !== undefined && order(stamp, last) <= 0;
     const evidence = { order, formerStamps, recordsPredecessors: log.options.recordsPredecessors };

@@ -1,4 +1,4 @@
-import { deviceOfClient, isDeviceClient } from '../../../base/device-id.js';
+import { deviceOfClient } from '../../../base/device-id.js';
 import { changesField, type Field, type Fields, hasField, leavesOf, pointerOf, valueAt } from '../../../base/fields.js';
 import { knows } from '../keys/causality.js';
 import { positionOf, writeAt } from '../keys/key-history.js';
@@ -97,8 +97,7 @@ export function fieldsLackedBy(own: Fields | undefined, other: Fields | undefine
 
 /**
  * The first write that takes a further field of a loser, beyond those that the `covered` writes have taken. A dismissal
- * covers only the losses that were listed, so the conflict is then open again, with that winner. Among sessions
- * alone, a dismissal is final.
+ * covers only the losses that were listed, so the conflict is then open again, with that winner.
  */
 export function furtherWinnerOver<Op, Value>(
   { write: loser, rule }: { readonly write: Write<Op>; readonly rule: LossRule },
@@ -119,6 +118,5 @@ export function furtherWinnerOver<Op, Value>(
   // It has lost as a whole, or to a put that is pruned.
   if (listed.size === 0 && rule !== 'late') return undefined;
   const further = fieldLossesOf(loser, later, rules).flatMap((it) => (listed.has(nameOf(it)) ? [] : (it.by ?? [])));
-  const isOfDevice = ({ client }: Write<Op>): boolean => isDeviceClient(client);
-  return further.filter((it) => !isCovered(it) && [loser, it].some(isOfDevice)).sort(order)[0];
+  return further.filter((it) => !isCovered(it)).sort(order)[0];
 }

@@ -2,12 +2,12 @@ import { isWellFormed } from '../../../base/byte-codec.js';
 import { isDeviceClient } from '../../../base/device-id.js';
 import { changesField, type Field, type Fields, hasField, leavesOf, pointerOf } from '../../../base/fields.js';
 import { writeAt } from '../keys/key-history.js';
-import { madeOf } from '../keys/overruling.js';
+import { isOverrulable, madeOf, overrules } from '../keys/overruling.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { type AcceptStamp, nameStamp, type Write } from '../model/write.js';
 import { fieldLossesOf, fieldsLackedBy, type KeyWrites, writesAfter } from './field-losses.js';
-import { nameOfForm, nameOfLoss, type Repeats } from './repeats.js';
+import { isAmong, nameOfForm, nameOfLoss, type Repeats, recordedEdit, UNSEEN } from './repeats.js';
 
 /** The maximum total length of the names of a conflict's fields. */
 const NAMES_LENGTH_MAX = 16 * 1024;
@@ -61,29 +61,41 @@ export function lostFieldsOf<Op, Value>(
   if (typeof document !== 'object' && !isByPatch) return undefined;
 
   const loser: Write<Op> = { ...lost.stamp, client: lost.client, clientTime: 0, key, operation };
-  const later = writesAfter(evidence.writes(), loser, order);
+  const [logged] = evidence.writes().flatMap((it) => writeAt(it, lost.stamp, order) ?? []);
+  // A server that lacked the loser has not recorded that it overrules a put.
+  const yields = (it: Write<Op>): boolean =>
+    logged !== undefined &&
+    machine.isBlind(operation) &&
+    !isOnArrival &&
+    isOverrulable(it, machine) &&
+    overrules(logged, it);
+  const later = writesAfter(evidence.writes(), loser, order).filter((it) => !yields(it));
   const isTraced = isOnArrival ? made !== operation : kept !== undefined;
   const losses = isTraced ? fieldLossesOf(loser, later, rules) : [];
   const form = repeats.size === 0 ? undefined : repeats.get(nameOfForm(lost.client, own));
   const recorded = isOnArrival && !isPatch ? form : repeats.get(nameOfLoss(lost.stamp));
   const all = [...leavesOf(own), ...(isPatch ? [] : lackedBy(own, [document, current]))];
   const traced = new Set(losses.map(({ field }) => pointerOf(field.path)));
+  // The records have only the losses to their writers, and the winner's server may have lacked the loser.
+  const isRecorded = recorded !== undefined && (isOnArrival || recorded.writers.includes(winner.client));
   // The rules list a write when they are in doubt, and no field can then be ruled out.
   const isTaken = (field: Field): boolean =>
-    traced.size === 0 && recorded === undefined
+    traced.size === 0 && !isRecorded
       ? isByPatch || isPatch || !hasField(document, field)
-      : traced.has(pointerOf(field.path)) || isAmong(recorded?.pointers ?? [], field);
+      : traced.has(pointerOf(field.path)) || isAmong(recorded, field);
 
-  const repeated = repeats.get(nameStamp(lost.stamp))?.pointers ?? [];
-  const again = setAgain(conflict, later, evidence, rules);
+  const repeated = repeats.get(nameStamp(lost.stamp));
+  const edit = isPatch ? form : recordedEdit(repeats, lost.client, own);
+  const again = setAgain(conflict, logged, later, evidence, rules);
   const isEdit = (field: Field): boolean =>
-    (!isPatch || form === undefined || isAmong(form.pointers, field)) &&
+    (edit === undefined || [edit, form, isPatch ? undefined : repeats.get(UNSEEN)].some((it) => isAmong(it, field))) &&
     !isAmong(repeated, field) &&
     !again.some((patch) => changesField(patch, field));
   const isByItself = winner?.client === lost.client && !isOnArrival && isDeviceClient(lost.client);
   const taken = isByItself ? [] : all.filter((field) => isTaken(field) && isEdit(field));
   const fields = namesOf(taken.filter((field) => typeof current !== 'object' || !hasField(current, field)));
-  const mayHideUpdate = !isPatch && recorded?.pointers.length !== 0 && all.every((field) => hasField(document, field));
+  const hasEdit = !(isRecorded && recorded.pointers.length === 0) && edit?.pointers.length !== 0;
+  const mayHideUpdate = !isPatch && !isByPatch && hasEdit && all.every((field) => hasField(document, field));
   const isMoot = rule === 'overwritten' && taken.length === 0 && !mayHideUpdate;
   const takenBy = isTraced ? losses.flatMap(({ by }) => by ?? []) : (recorded?.stamps ?? []);
   return fields && { fields, takenBy, isMoot };
@@ -101,13 +113,13 @@ function lackedBy(own: Fields, documents: readonly (Fields | undefined)[]): read
  */
 function setAgain<Op, Value>(
   { lost, winner }: Conflict<Op>,
+  loser: Write<Op> | undefined,
   later: readonly Write<Op>[],
   evidence: KeyEvidence<Op>,
   { machine, order }: KeyRules<Op, Value>,
 ): readonly (Fields | undefined)[] {
   if (!isDeviceClient(lost.client)) return [];
   // A second server may have accepted an earlier write of the device again, after the loser.
-  const [loser] = evidence.writes().flatMap((it) => writeAt(it, lost.stamp, order) ?? []);
   const isNext = (it: Write<Op>): boolean => it.client === lost.client && it.clientTime > (loser?.clientTime ?? 0);
   const unaware = later.filter((it) => isNext(it) && madeOf(it) < lost.stamp.acceptTime);
   const isAlike = (it: Conflict<Op>): boolean =>
@@ -118,12 +130,6 @@ function setAgain<Op, Value>(
     const patch = machine.outdatedOf(operation)?.original ?? operation;
     return machine.isPatch(patch) ? [machine.fieldsOf(patch)] : [];
   });
-}
-
-/** True if one of the pointers names the field, or an object that contains it. */
-function isAmong(pointers: readonly string[], { path }: Field): boolean {
-  const name = `${pointerOf(path)}/`;
-  return pointers.some((pointer) => name.startsWith(`${pointer}/`));
 }
 
 function namesOf(fields: readonly Field[]): readonly string[] | undefined {

@@ -70,27 +70,6 @@ function throughput(quick: Result): string {
   return `about ${about(replicated)} requests/s on three durable replicas, half of them puts of 1 kB. With values of 100 bytes, one server takes ${alone} durable puts/s, and a group of three ${group}`;
 }
 
-/** One line for each link and kind of sync, with a column for each story. */
-function linkTable({ date, machine, rows }: Result): string {
-  const lines = new Map<string, string[]>();
-  const stories = new Set<string>();
-  for (const { measure, barista } of rows) {
-    const [link, kind, story = ''] = measure.split(', ');
-    const head = `${link} | ${kind}`;
-    lines.set(head, [...(lines.get(head) ?? []), barista]);
-    stories.add(story.replace(/^./, (first) => first.toUpperCase()));
-  }
-  const head = [`| Link | Sync | ${[...stories].join(' | ')} |`, `|---|---|${'---:|'.repeat(stories.size)}`];
-  const body = Array.from(lines, ([first, cells]) => `| ${first} | ${cells.join(' | ')} |`);
-  return [`${date.slice(0, 10)}, ${machine}:`, '', ...head, ...body, '', ''].join('\n');
-}
-
-/** The README's share of a link. */
-function linkShare({ rows }: Result): string {
-  const row = rows.find(({ measure }) => measure === '250 kB/s, log, resumed');
-  return `${Math.round(100 * Number.parseFloat(row?.barista ?? ''))}%`;
-}
-
 /** The cores for the 100,000 rows a second of the scaling estimate. */
 function hubCores({ rows }: Result): string {
   const cores = (cost = ''): string => `${(Number(cost.replace(/\D/g, '')) / 10).toFixed(0)} cores`;
@@ -113,8 +92,6 @@ function rewrite(page: string, begin: string, render: (result: Result) => string
 }
 
 for (const page of ['bench/README.md', 'docs/PERFORMANCE.md']) rewrite(page, '<!-- bench ([\\w-]+) -->\\n', tableOf);
-rewrite('docs/PERFORMANCE.md', '<!-- table (links) -->\\n', linkTable);
-rewrite('README.md', '<!-- share (links) -->', linkShare);
 rewrite('docs/start/scaling.md', '<!-- cores (hub-mix) -->\\n', hubCores);
 rewrite('docs/PERFORMANCE.md', '<!-- headlines -->\\n', headlines);
 rewrite('README.md', '<!-- throughput -->', throughput);

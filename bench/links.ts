@@ -10,7 +10,7 @@ import { compact, linkBoth, type Server, startServer, statusOf, sync, webPortOf 
 import { type LinkSpeed, ThinLink } from './thin-link.js';
 import { startWorker } from './worker.js';
 
-/* A site fetches the backlog of an office across a link. The baseline is the link's rate. docs/PERFORMANCE.md has the method. */
+/* A site fetches the backlog of an office across a link. The baseline is the link's rate. bench/README.md has the method. */
 
 interface LinkKind extends LinkSpeed {
   readonly name: string;

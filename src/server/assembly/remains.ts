@@ -7,6 +7,7 @@ import { isReservedKey } from '../../base/reserved-keys.js';
 import type { Clock } from '../../base/time.js';
 import { erasingReasons, hasReasons } from '../../device/service/reasons.js';
 import { Archive, TOMBSTONES } from '../../kv/core/bases/archive.js';
+import { REPEATS_KEYS } from '../../kv/core/conflicts/repeats.js';
 import { unfold } from '../../kv/core/keys/trail.js';
 import { firstItems, listOf } from '../../kv/core/model/sequences.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
@@ -63,7 +64,8 @@ async function reasonsIn(
   const holding: string[] = [];
   data.storage.walk(after ?? MARK_KEYS, false, (key, { base, history }) => {
     if (!key.startsWith(MARK_KEYS)) return false;
-    if ([...listOf(base), ...history].some((it) => it.acceptTime <= upTo && hasReasons(it))) holding.push(key);
+    const writes = key.startsWith(REPEATS_KEYS) ? [] : [...listOf(base), ...history];
+    if (writes.some((it) => it.acceptTime <= upTo && hasReasons(it))) holding.push(key);
     return page.push(key) < MARKS_MAX;
   });
 

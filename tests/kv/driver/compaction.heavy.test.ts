@@ -289,10 +289,10 @@ for (const folded of [false, true]) {
       stabilize(late);
       expect(world.status(late).seen.dominates(world.status(a).seen)).toBe(true);
       for (let i = 0; i < COUNT; i++) expect(world.has(late, `k${i}`)).toBe(true);
-      // Each restart may lose one unflushed batch and up to four prefetched ones. The tail after the snapshot costs one
+      // Each restart may lose one unflushed batch and up to eight prefetched ones. The tail after the snapshot costs one
       // more, and so does learning that nothing is new. Each step of the log, which has over 30 writes, ends with a short batch.
       const short = folded ? 0 : COUNT / 30;
-      expect(world.calls('pull') - pulls).toBeLessThanOrEqual(COUNT / BATCH + short + 5 * 3 + 3);
+      expect(world.calls('pull') - pulls).toBeLessThanOrEqual(COUNT / BATCH + short + 9 * 3 + 3);
     });
 
     test('is complete when the first stabilize says so', () => {

@@ -29,6 +29,9 @@ import { type AcceptStamp, nameStamp, type Write } from '../model/write.js';
  * The name of a field may be personal data, and the record outlasts an erasure of its key. So it has only their hashes.
  */
 
+/** The prefix of the records. It lies among the marks. */
+export const REPEATS_KEYS = `${MARK_KEYS}fields/`;
+
 export const ADDED = 'added';
 export const ISOLATED = 'isolated';
 export const UNSEEN = 'unseen';
@@ -52,7 +55,7 @@ export interface RepeatsLog<Op, Value> {
 
 /** A key may be as long as the limit for keys, so its record has only its hash. */
 function prefixOf(key: string): string {
-  return `${MARK_KEYS}fields/${hashText(key).toString(36)}/`;
+  return `${REPEATS_KEYS}${hashText(key).toString(36)}/`;
 }
 
 export function repeatsKeyOf(key: string, client: ClientId): string {

@@ -78,7 +78,7 @@ describe.each(['log', 'snapshot'])('a %s', (kind) => {
 test('a write is not held up by a silent peer that has announced it first', async () => {
   const cluster = createCluster();
   onTestFinished(cluster.close);
-  const [a, b] = [await cluster.openReplica({ id: 'a' }), await cluster.openReplica({ id: 'b', peers: ['a'] })];
+  const [a, b] = [await cluster.openReplica({ id: 'a' }), await cluster.openReplica({ id: 'b' })];
   const shop = await cluster.openReplica({ id: 'shop' });
   await cluster.converge();
   await cluster.advance(600_000);
@@ -86,6 +86,6 @@ test('a write is not held up by a silent peer that has announced it first', asyn
   cluster.setLink([shop, a], { bytesPerSecond: 2_000 });
   cluster.setLink([shop, b], { delayMs: 200 });
   await a.session().put('plan', 'x'.repeat(200_000));
-  await cluster.advance(20_000);
+  await cluster.advance(4_000);
   expect((await shop.session({ waitMs: 0 }).get('plan')).kind).toBe('found');
 });

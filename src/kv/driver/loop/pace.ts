@@ -61,7 +61,8 @@ export class Pace {
 
   /** The rate of the last few batches from their first request on, which no burst inflates, and the wait for the last. */
   get shown(): { readonly perMs: number; readonly waitMs: number } {
-    const [first, last] = [this.#arrivals[0], this.#arrivals.at(-1)];
+    const first = this.#arrivals[0];
+    const last = this.#arrivals.at(-1);
     if (first === undefined || last === undefined) return { perMs: 0, waitMs: 0 };
     return { perMs: this.#arrivedBytes / waitMs({ ...first, at: last.at }), waitMs: waitMs(last) };
   }

@@ -47,7 +47,7 @@ function watchOptions(command: Command, warn: (warning: string) => void): void {
 
       const joined = isList && before.option === option ? joinedList(option, before.text, text) : null;
       if (joined === null) return warn(warningOf(before.option, option, isList));
-      // Every listener sees the whole list as if it had been typed last. For this one, it is the first.
+      // Emit the joined list as the last value. Clearing the attribute keeps this listener from joining it again.
       given.delete(attribute);
       (command as Command & EventEmitter).emit(event, joined);
     });

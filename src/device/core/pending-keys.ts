@@ -91,7 +91,7 @@ export class PendingKeys {
     return hasMoved;
   }
 
-  /** The previews stay if a later operation overwrites this one. */
+  /** If a later operation overwrites the removed one, the key's previews stay valid. */
   remove(key: string, { number }: Pick<PendingPart, 'number'>, isOverwritten = false): void {
     const writes = this.#byKey.get(key) as KeyWrites;
     const at = countUpTo(writes.parts, number) - 1;

@@ -224,7 +224,7 @@ export class Store {
         yield* this.update(() => ({ meta: {}, problems: [erased({ ...record, number, length: text.length })] }));
       }
     }
-    // Another tab may have dropped a draft before the storage answered this one. No refresh will load it.
+    // Another tab may have dropped a draft before this tab's commit completed. No refresh will load it.
     const shown = record.draft && number <= this.outbox.highest && this.outbox.unstored(record.tag);
     if (shown) this.withdraw(shown);
     this.#events.stored();
@@ -380,7 +380,7 @@ export class Store {
  */
 function isForeign(entries: readonly LoadedEntry[], writes: readonly QueuedWrite[]): boolean {
   const { mark, tag, trimmed } = Object.assign({}, ...entries.map(([, , { meta }]) => meta)) as Meta;
-  // A copy of the storage may have sent a draft that this one has dropped.
+  // A copy of the storage may have sent a draft that the original has dropped.
   const write = writes.find(({ number }) => number >= mark);
   return mark > trimmed && (write?.number === mark ? write.tag !== tag : write?.draft === undefined);
 }

@@ -12,7 +12,7 @@ import { DEVICE_PROTOCOL, PING_MS, PING_SLOT_MS } from '../src/device/protocol/l
 import type { DeviceMessage, ServerMessage } from '../src/device/protocol/messages.js';
 import { printRows, type Row } from './measure.js';
 import { freshPath, killed, minded } from './scratch.js';
-import { compact, procBytes, type Server, startServer, statusOf } from './servers.js';
+import { compact, procBytes, type Server, startServer, webPortOf } from './servers.js';
 
 /*
  * What devices cost their server: while they are idle, and when one returns after a month. Needs Linux, and more than
@@ -236,10 +236,6 @@ async function syncBytes(server: Server, dataDir: string, keys: number, paid: nu
 
 function send(socket: WebSocket, message: DeviceMessage): void {
   socket.send(JSON.stringify(message));
-}
-
-async function webPortOf(server: Server): Promise<number> {
-  return Number(new URL((await statusOf(server)).web ?? '').port);
 }
 
 function cpuMs(pid: number): number {

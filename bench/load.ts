@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import type { ClientId } from '../src/base/ids.js';
 import { promised } from '../src/base/outcome.js';
 import type { ReadReply, WriteReply, WriteRequest } from '../src/kv/core/messages/messages.js';
@@ -23,6 +24,19 @@ export function valueFor(i: number): Uint8Array {
   view.setFloat64(0, Math.sin(i));
   view.setFloat64(VALUE_BYTES - 8, Math.cos(i));
   return value;
+}
+
+export function randomText(length: number): string {
+  return randomBytes(length).toString('base64').slice(0, length);
+}
+
+/** Counts the keys with the numbers from `from` to before `to` for which `has` is true. */
+export async function countKeys(from: number, to: number, has: (key: string) => Promise<boolean>): Promise<number> {
+  let count = 0;
+  await inFlight(to - from, 64, async (i) => {
+    if (await has(keyOf(from + i))) count += 1;
+  });
+  return count;
 }
 
 let clientTime = 0;

@@ -16,6 +16,9 @@ export interface Row {
   readonly p99?: string;
   readonly memory?: string;
   readonly disk?: string;
+  /** For a sync: the time until its first write is readable, and how often its data has crossed the link. */
+  readonly first?: string;
+  readonly crossings?: string;
 }
 
 const HEADINGS: Required<Row> = {
@@ -27,6 +30,8 @@ const HEADINGS: Required<Row> = {
   p99: '99th percentile',
   memory: 'Memory',
   disk: 'Disk',
+  first: 'First write',
+  crossings: 'Crossings',
 };
 
 /** The headings and the cells of a table, without the columns that no row has. */

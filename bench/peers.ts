@@ -25,6 +25,7 @@ const NEEDS: Needs = {
   durable: ['better-sqlite3'],
   network: ['redis-server', 'etcd', 'etcd3'],
   catchup: ['pouchdb-adapter-leveldb', 'yjs', 'loro-crdt', '@automerge/automerge'],
+  links: ['pouchdb-adapter-leveldb', 'pouchdb-adapter-http'],
   growth: ['yjs', 'loro-crdt', '@automerge/automerge'],
   opening: ['better-sqlite3'],
   group: ['etcd'],

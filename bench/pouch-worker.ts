@@ -1,5 +1,5 @@
 import { keyOf, valueFor } from './load.js';
-import { peerPackage } from './peers.js';
+import { loadPouch, type PouchDatabase } from './pouch.js';
 import { serveWorker } from './worker.js';
 
 /** A request to the worker process, which replicates between two PouchDB databases on LevelDB. */
@@ -13,26 +13,10 @@ export interface PouchAnswer {
   readonly keys: number;
 }
 
-interface PouchClass {
-  new (path: string, options: { adapter: 'leveldb' }): PouchDatabase;
-  plugin(plugin: object): void;
-}
-interface PouchDatabase {
-  bulkDocs(docs: readonly object[]): Promise<unknown>;
-  info(): Promise<{ readonly doc_count: number }>;
-  close(): Promise<void>;
-  readonly replicate: { to(target: PouchDatabase, options: object): Promise<unknown> };
-}
-
 /** PouchDB's default is 100. Batches larger than this are no faster. */
 const BATCH = 1_000;
 
-const module = peerPackage<PouchClass | { readonly default: PouchClass }>('pouchdb-core') as PouchClass;
-const PouchDB = 'default' in module ? (module as unknown as { readonly default: PouchClass }).default : module;
-for (const name of ['pouchdb-adapter-leveldb', 'pouchdb-replication']) {
-  const plugin = peerPackage<object | { readonly default: object }>(name) as object;
-  PouchDB.plugin('default' in plugin ? (plugin.default as object) : plugin);
-}
+const PouchDB = loadPouch();
 
 let source: PouchDatabase | null = null;
 

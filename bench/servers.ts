@@ -143,6 +143,10 @@ export function statusOf(server: Server): Promise<Status> {
   return promised((done) => server.connection.status(PATIENCE_MS, done));
 }
 
+export async function webPortOf(server: Server): Promise<number> {
+  return Number(new URL((await statusOf(server)).web ?? '').port);
+}
+
 /** Makes `to` pull everything from `from`, and resolves when it is durable. */
 export async function sync(to: Server, from: Server): Promise<void> {
   await pullAll(to, [from.id], false);

@@ -541,14 +541,21 @@ export const exportRequest = fc.record({
 });
 export const exportReply = fc.record({ terms, batch: pullBatch });
 export const importRequest = fc.record({ terms, from: origin, since: vector, seen: vector });
-export const importBatch = fc.record({
-  number: time,
-  batch: fc.oneof(
-    pullBatch.map((batch) => succeed(batch)),
-    failure.map((error) => fail<never>(error)),
-  ),
-});
-export const importReply = fc.record({ number: time, request: orNull(pullRequest) });
+export const importBatch = fc.record(
+  {
+    number: time,
+    batch: fc.oneof(
+      pullBatch.map((batch) => succeed(batch)),
+      failure.map((error) => fail<never>(error)),
+    ),
+    index: time,
+  },
+  { requiredKeys: ['number', 'batch'] },
+);
+export const importReply = fc.record(
+  { number: time, request: orNull(pullRequest), requests: fc.array(pullRequest, { maxLength: 2 }), index: time },
+  { requiredKeys: ['number', 'request'] },
+);
 export const bundleHead = fc.record({ terms, from: origin, since: vector });
 const bundleSignature = fc.record({ certificates: fc.array(value, { maxLength: 3 }), signature: value });
 export const bundlePart = fc.record(

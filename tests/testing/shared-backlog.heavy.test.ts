@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createCluster } from '../../src/testing/library.js';
 
-/* A shop fetches a backlog that three servers of the office have. Times are simulated, and are shares of what the link needs. */
+/* A backlog crosses the link between a shop and three servers of the office. Times are simulated, and are shares of what the link needs. */
 
 const LINKS = {
   radio: { bytesPerSecond: 2_000, delayMs: 2_000, keys: 600, bytes: 2_000 },
@@ -9,14 +9,22 @@ const LINKS = {
   line: { bytesPerSecond: 100_000, delayMs: 20, keys: 500, bytes: 2_000 },
 };
 
+function fill(replica, keys, bytes) {
+  const session = replica.session();
+  return Promise.all(Array.from({ length: keys }, (_, i) => session.put(`product/${i}`, 'x'.repeat(bytes))));
+}
+
+async function countAt(replica) {
+  return (await replica.session({ waitMs: 0 }).collection('product/').scan().toArray()).length;
+}
+
 async function story(name, kind, peers = ['a', 'b', 'c']) {
   const { keys, bytes, ...link } = LINKS[name];
   const cluster = createCluster();
   onTestFinished(cluster.close);
   const office = [];
   for (const id of 'abc') office.push(await cluster.openReplica({ id }));
-  const session = office[0].session();
-  await Promise.all(Array.from({ length: keys }, (_, i) => session.put(`product/${i}`, 'x'.repeat(bytes))));
+  await fill(office[0], keys, bytes);
   await cluster.converge();
   for (let i = 0; kind === 'snapshot' && i < 4; i++) await cluster.advance(15 * 60_000);
   expect((await office[0].status()).writes).toBe(kind === 'log' ? keys : 0);
@@ -28,7 +36,7 @@ async function story(name, kind, peers = ['a', 'b', 'c']) {
   const synced = async (begunAt, replica = shop) => {
     await cluster.converge();
     const took = (cluster.now - begunAt) / leastMs;
-    expect(await replica.session().collection('product/').scan().toArray()).toHaveLength(keys);
+    expect(await countAt(replica)).toBe(keys);
     return took;
   };
   return { cluster, office, shop, link, leastMs, synced };
@@ -72,6 +80,43 @@ describe.each(['log', 'snapshot'])('a %s', (kind) => {
     await cluster.advance(0.9 * leastMs);
     cluster.partition(office[0]);
     expect(await synced(begunAt)).toBeLessThan(1.3);
+  });
+});
+
+describe("the shop's own backlog", () => {
+  async function upload(name) {
+    const { keys, bytes, ...link } = LINKS[name];
+    const cluster = createCluster();
+    onTestFinished(cluster.close);
+    const replicas = [];
+    for (const id of ['shop', 'a', 'b', 'c']) replicas.push(await cluster.openReplica({ id }));
+    const [shop, ...office] = replicas;
+    await cluster.converge();
+    cluster.partition(shop);
+    await fill(shop, keys, bytes);
+    return { cluster, shop, office, link, keys, leastMs: (1_000 * keys * bytes) / link.bytesPerSecond };
+  }
+
+  test.each(Object.keys(LINKS))('crosses a shared %s link about once, with no alarm', async (name) => {
+    const { cluster, shop, office, link, keys, leastMs } = await upload(name);
+    cluster.setLink(shop, link);
+    cluster.heal();
+    await cluster.advance(0.9 * leastMs);
+    for (const replica of [shop, ...office])
+      expect((await replica.status()).notices.join()).not.toMatch(/stalled|nothing has arrived|accepted none/);
+    await cluster.advance(0.55 * leastMs);
+    expect(await Promise.all(office.map(countAt))).toEqual([keys, keys, keys]);
+  });
+
+  test.each([1, 25_000])('is not held up by a relay whose link slows down to %i bytes/s', async (bytesPerSecond) => {
+    const { cluster, shop, office, link, keys, leastMs } = await upload('satellite');
+    for (const server of office) cluster.setLink([shop, server], link);
+    cluster.setLink([shop, office[0]], { ...link, delayMs: 50 });
+    cluster.heal();
+    await cluster.advance(0.3 * leastMs);
+    cluster.setLink([shop, office[0]], { ...link, bytesPerSecond });
+    await cluster.advance(0.9 * leastMs);
+    expect(await Promise.all(office.map(countAt))).toEqual([keys, keys, keys]);
   });
 });
 

@@ -61,6 +61,11 @@ export class DuplicateSuppression {
     if (first?.has(from) === true) first.raise(from, seen.get(from));
   }
 
+  /** Suppresses no notice of a neighbour's backlog, so that the others need not each pull it across that neighbour's link. */
+  relays(id: ReplicaId): void {
+    this.#notifying.delete(id);
+  }
+
   /** Takes over the notices of an unreachable neighbour, and pulls from the replicas that it may have notified. */
   lost(id: ReplicaId, missing: (vector: VersionVector) => VersionVector | null): void {
     const notifying = this.#notifying.get(id);

@@ -132,6 +132,11 @@ export class EagerSync {
     this.#duplicates.pulled(from, seen);
   }
 
+  /** See `DuplicateSuppression.relays`. */
+  relays(peer: ReplicaId): void {
+    this.#duplicates.relays(peer);
+  }
+
   /** Records that a pull from `peer` has failed, so that other neighbours must deliver what it announced. */
   lost(peer: ReplicaId): void {
     this.#duplicates.lost(peer, this.#missing);

@@ -2,6 +2,7 @@ import { BaristaError } from '../../base/errors.js';
 import { type Origin, replicaIdOf } from '../../base/ids.js';
 import { type Done, fail, isRefused, succeed } from '../../base/outcome.js';
 import { reversePull } from '../core/anti-entropy/reverse-pull.js';
+import { featuresOf } from '../core/editions/peer-editions.js';
 import type { PullBatch, PullRequest } from '../core/messages/messages.js';
 import { VersionVector } from '../core/model/version-vector.js';
 import type { ImportConnection } from '../core/ports/connections.js';
@@ -10,10 +11,12 @@ import type { Admission } from './admission.js';
 import type { Answers } from './answers.js';
 import type { EagerSync } from './eager-sync.js';
 import type { Incarnations } from './incarnations.js';
+import type { ServedBatches } from './link/served-batches.js';
 import { type Arrival, Pace } from './loop/pace.js';
 import type { StepContext } from './step-context.js';
 
 type Batch = PullBatch<KvOperation>;
+type Serve = (request: PullRequest, done: Done<Batch>) => void;
 
 interface PullHandlerParts extends StepContext {
   readonly admission: Admission;
@@ -41,18 +44,19 @@ export class PullHandler {
       return isWitness ? this.serve(request, done) : done(fail(link));
     }
     link.asked();
-    if (request.ahead === true) {
-      const next = link.served.following(request);
-      if (next !== null)
-        return this.serve(next.request, done, (batch) => link.served.numbered(batch, next.request, next.number));
-      return done(fail(new BaristaError('ERR_BEHIND', 'there is no batch to pipeline after the last reply')));
-    }
+    if (request.ahead === true) return this.#serveAhead(link.served, request, done);
     this.serve(request, done, (batch) => link.withSurveys(link.served.numbered(batch, request, null)));
     link.holds(request.from, request.seen);
     answers.changed();
     // A pull request says what the peer holds, as an update notice does.
     eager.noteVector(link, request.from, request.seen);
     if (request.reportHops !== undefined) eager.forwardReportRequest(request.reportHops - 1);
+  }
+
+  #serveAhead(served: ServedBatches<KvOperation> | undefined, request: PullRequest, done: Done<Batch>): void {
+    const next = served?.following(request);
+    if (served && next) this.serve(next.request, done, (batch) => served.numbered(batch, next.request, next.number));
+    else done(fail(new BaristaError('ERR_BEHIND', 'there is no batch to pipeline after the last reply')));
   }
 
   /** Answers with the next batch, whether or not the requester is linked. `finish` sees the batch before the flush. */
@@ -71,26 +75,21 @@ export class PullHandler {
 
   /** Pushes writes to a peer that cannot pull. This is a reverse pull, so it also reveals what the peer holds. */
   push(connection: ImportConnection<KvOperation>, done: Done<void>): void {
-    const { current, outage, links, answers, clock, settings } = this.#parts;
+    const { current, outage, links, answers, settings } = this.#parts;
     if (outage.ofReads !== null) return done(fail(outage.ofReads));
     const { terms, origin } = current.replica;
     const offer = { terms, from: origin, since: new VersionVector(), seen: current.replica.seen(), live: true };
     let from: Origin | null = null;
-    // A peer of an earlier version requests more than may arrive in time, so the pace limits its requests.
-    const pace = new Pace(settings.batchBytesMax);
-    let given: Omit<Arrival, 'at'> | null = null;
-    pace.begin();
+    const servePaced = this.#paced();
     const answer = (request: PullRequest, _timeoutMs: number, reply: Done<Batch>): void => {
       from = request.from;
-      links.get(replicaIdOf(from))?.holds(from, request.seen);
-      const now = clock.now();
-      if (given !== null) pace.arrived({ ...given, at: now });
-      const paced = { ...request, bytesMax: Math.min(request.bytesMax, pace.bytes) };
-      const note = (batch: Batch): Batch => {
-        given = { askedAt: now, bytes: this.bytesOf(batch), origins: batch.seen.size, isFollowed: false };
-        return batch;
-      };
-      outage.despite((served) => this.serve(paced, served, note), reply);
+      const link = links.get(replicaIdOf(from));
+      if (request.ahead === true) return this.#serveAhead(link?.served, request, reply);
+      link?.holds(from, request.seen);
+      outage.despite((served) => {
+        if (link === undefined || !featuresOf(request).pipelinesPushes) return servePaced(request, served);
+        this.serve(request, served, (batch) => link.served.numbered(batch, request, null));
+      }, reply);
       if (request.reportHops !== undefined) this.#parts.eager.forwardReportRequest(request.reportHops - 1);
     };
     reversePull(connection, offer, { pull: answer }, settings.importPartTimeoutMs, (outcome) => {
@@ -98,6 +97,21 @@ export class PullHandler {
       answers.changed();
       done(outcome);
     });
+  }
+
+  /** A peer of an earlier version requests more than may arrive in time, so a pace limits its requests. */
+  #paced(): Serve {
+    const { clock, settings } = this.#parts;
+    const pace = new Pace(settings.batchBytesMax);
+    let given: Omit<Arrival, 'at'> | null = null;
+    return (request, done) => {
+      const now = clock.now();
+      if (given !== null) pace.arrived({ ...given, at: now });
+      this.serve({ ...request, bytesMax: Math.min(request.bytesMax, pace.bytes) }, done, (batch) => {
+        given = { askedAt: now, bytes: this.bytesOf(batch), origins: batch.seen.size, isFollowed: false };
+        return batch;
+      });
+    };
   }
 
   /** See `LinkSteps.bytesOf`. */

@@ -60,15 +60,22 @@ export const importBatch: Codec<ImportBatch<KvOperation>> = structOf<ImportBatch
   .required(1, 'number', time)
   .optional(2, 'batch', pullBatch, ({ batch }) => (batch.ok ? batch.value : null))
   .optional(3, 'failure', failure, ({ batch }) => (batch.ok ? null : batch.error))
-  .build((number, batch, error) => {
-    if (error !== null) return { number, batch: fail(error) };
+  .optional(4, 'index', time, ({ index }) => index ?? null)
+  .build((number, batch, error, index) => {
+    const place = index === null ? { number } : { number, index };
+    if (error !== null) return { ...place, batch: fail(error) };
     if (batch === null) throw malformed('neither a batch nor a failure');
-    return { number, batch: succeed(batch) };
+    return { ...place, batch: succeed(batch) };
   });
+
+/** The most requests in one reply, which is well above the depth of a pipeline. */
+const IMPORT_REQUESTS_MAX = 32;
 
 export const importReply: Codec<ImportReply> = recordOf<ImportReply>('ImportReply', {
   number: required(1, time),
   request: nullable(2, pullRequest),
+  requests: optional(3, list(pullRequest, IMPORT_REQUESTS_MAX)),
+  index: optional(4, time),
 });
 
 /** The first block of a bundle file. */

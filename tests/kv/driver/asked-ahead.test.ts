@@ -5,7 +5,6 @@ import { succeed } from '../../../src/base/outcome.js';
 import type { LinkConnection } from '../../../src/kv/core/ports/connections.js';
 import { Link } from '../../../src/kv/driver/link/link.js';
 import { type LinkSteps, NO_CONNECTION } from '../../../src/kv/driver/link/ports.js';
-import { Race } from '../../../src/kv/driver/link/race.js';
 import { DEFAULT_SETTINGS } from '../../../src/kv/driver/settings.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { type KvReplica, LIMITS, put, replicaOf, serve, store } from '../core/replicas.js';
@@ -24,7 +23,7 @@ function pullFive(isTaken: (batch: number) => boolean): { readonly events: reado
   const steps: LinkSteps<KvOperation> = {
     nextPull: (peer, _manner, done) => done(succeed(to.nextPull(peer, { ...LIMITS, writesMax: 2 }))),
     bytesOf: () => 100,
-    race: new Race(),
+    race: new Set(),
     isRestricted: () => false,
     pipelined: nothing,
     integrate: (peer, request, batch, done) => {

@@ -113,8 +113,8 @@ export class World {
     }
   }
 
-  put(node: Node, key: string): void {
-    const operation = { kind: 'put', value: new Uint8Array(100) } as const;
+  put(node: Node, key: string, bytes = 100): void {
+    const operation = { kind: 'put', value: new Uint8Array(bytes) } as const;
     const request = { client: 'c' as ClientId, clientTime: ++this.#clientTime, key, operation, after: 0, needs: null };
     expect(this.answer<WriteReply>((done) => node.line.write(request, 1_000, done))).toMatchObject({ ok: true });
   }

@@ -225,6 +225,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
       6: struct({ 1: i64(0), 2: i64(0), 3: i64(0), 4: i32(1) }),
     }),
     3: struct({ 1: text('ERR_BUNDLE'), 2: text('what'), 3: text('why') }),
+    4: i64(1),
   },
   fleet: {},
   repairClock: {},

@@ -44,18 +44,23 @@ export interface BundleOffer {
   readonly live?: boolean;
 }
 
-/** Answers the last request of the import with this number. */
+/** Answers a request of the import with this number. */
 export interface ImportBatch<Op> {
   readonly number: number;
   /** The batch, or the error if there is none. */
   readonly batch: Outcome<PullBatch<Op>>;
+  /** The index of the request, if that was one of `requests`. */
+  readonly index?: number | undefined;
 }
 
 export interface ImportReply {
   /** Identifies the import. */
   readonly number: number;
-  /** The replica's next request to the bundle; null if the import is complete. */
+  /** The replica's next request to the bundle; null if the import is complete, or if there are `requests`. */
   readonly request: PullRequest | null;
+  /** Once the sender has numbered a batch: any number of requests, and the index of the first. */
+  readonly requests?: readonly PullRequest[] | undefined;
+  readonly index?: number | undefined;
 }
 
 /** The first block of a bundle. */

@@ -193,12 +193,14 @@ export class Schedule<Op> {
 
   /** Pulls. On a one-way link, the side that connects then pushes, if `wantsPush`. */
   #sync(done: () => void, wantsPush = true): void {
-    const { peer, steps, context, pulls, pusher, hasAll } = this.#parts;
+    const { peer, steps, context, contact, pulls, pusher, hasAll } = this.#parts;
     if (this.#isStopped) return;
     this.#sinceSyncMs = 0;
     pulls.pull((outcome) => {
       const { begunAt, received } = pulls.last;
-      const mayPause = outcome.ok && received === 0 && context.settings.updateNotices;
+      // A broken push resumes only after the next pull.
+      const isPushing = contact.pushes && !hasAll();
+      const mayPause = outcome.ok && received === 0 && !isPushing && context.settings.updateNotices;
       this.#pauseMs = mayPause ? Math.min(IDLE_FACTOR * (this.#now - begunAt), IDLE_MS_MAX) : 0;
       if (outcome.ok) {
         this.#rejections = 0;

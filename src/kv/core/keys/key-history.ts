@@ -10,25 +10,68 @@ import { anchored, isIncluded, join, latestOf, stampsOf } from './summary.js';
 import { droppedAt, needsReplay, replayOf } from './trail.js';
 
 /*
- * A key's history is its writes in the log, in stamp order. Its base is the result of its compacted writes, and its
- * value is the fold of the history over the base. So a late write costs time proportional to its key's history. A write
- * that arrives after later ones were compacted is replayed with the trail of the base. If it also precedes the floor,
- * it is applied after that, unless the floor includes it.
+ * Bayou's rule: to compute a key's value, apply its writes in stamp order (model/write.ts). A write that arrives late
+ * is inserted at its stamp, and the writes after it are applied again. Each key is computed separately, so a late write
+ * costs time proportional to its key's history.
+ *
+ * A key's *history* is its writes in the log, in stamp order. Compaction replaces the oldest with one write that has
+ * their result, the *base*. To *fold* is to apply the history to the base. A put or delete is *blind*: it does not read
+ * the value, so a fold can begin at the last one.
+ *
+ * The rule has two exceptions:
+ *
+ * - Some writes take no effect, such as the second copy of a retry (effects.ts).
+ * - A write may arrive after later ones were compacted. A base can keep its last operations for that case, as its
+ *   *trail*, and the write is replayed among them (trail.ts).
  */
 
-/** The position of `stamp` in `history`, or its insertion point. */
-export function positionOf<Op>(history: History<Op>, stamp: AcceptStamp, order: StampOrder): number {
-  const { length } = history;
-  // Most received writes follow all others.
-  if (length === 0 || order(history.at(length - 1) as AcceptStamp, stamp) < 0) return length;
-  let at = countEarlier(history, stamp.acceptTime);
-  while (at < history.length && order(history.at(at) as AcceptStamp, stamp) < 0) at += 1;
-  return at;
+/**
+ * Computes the key's value, ignoring expiry, from the last effective blind write up to position `end`. Writes after
+ * `end` still help to decide which of the others take effect.
+ */
+export function foldHistory<Op, Value>(
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+  end = history.length,
+): ValueUnder<Op, Value> {
+  // The usual case: no write belongs among the compacted ones.
+  if (end === 0 || !needsReplay(base, history[0], rules)) return foldOver(base, history, rules, end);
+
+  const replay = replayOf(base, history.slice(0, end), rules);
+  const folded = foldOver(replay.base, [...replay.history, ...history.slice(end)], rules, replay.history.length);
+  // Operations on a dropped value give nonsense, which a reader with a slow clock would not find expired.
+  return folded?.kind === 'value' && folded.expires !== null && folded.expires === droppedAt(base) ? null : folded;
 }
 
-/** The history of an entry, for a caller that needs only some of its writes. */
-export function viewOf<Op>(entry: KeyEntry<Op>): History<Op> {
-  return entry.view ?? entry.history;
+/** Applies the writes before position `end` to the base, in stamp order. */
+function foldOver<Op, Value>(
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+  end: number,
+): ValueUnder<Op, Value> {
+  // Nothing before the last effective put or delete affects the value.
+  let first = end - 1;
+  for (; first >= 0; first--) {
+    if (setsValue(history[first] as Write<Op>, rules) && !isSuperseded(history, first, rules)) break;
+  }
+  const start = startAt(base, history[first], rules);
+  if (start !== null && first === end - 1 && start.summary === undefined) return foldAlone(start, rules);
+
+  // `Effects` also sees the earlier writes, because a later one may be a retry of them.
+  const compacted = start === history[first] ? base : start;
+  const fold = new KeyFold(start === null ? null : startOf(start, rules), rules);
+  if (first < end - 1) {
+    const effects = new Effects(history, rules);
+    for (let i = 0; i < end; i++) {
+      const write = history[i] as Write<Op>;
+      if (effects.take(write) && i > first && !isDropped(write, rules) && !isIncluded(compacted, write, rules)) {
+        fold.take(write);
+      }
+    }
+  }
+  return fold.folded();
 }
 
 export interface Folded<Op, Value> {
@@ -60,49 +103,6 @@ export function missingProcedureMessage(key: string, { lacks }: Unknown): string
 
 /** The value under a key; null if the key is absent. */
 export type ValueUnder<Op, Value> = Folded<Op, Value> | Unknown | null;
-
-/**
- * Computes the key's value, ignoring expiry, from the last effective blind write up to position `end`. Writes after
- * `end` still help to decide which of the others take effect.
- */
-export function foldHistory<Op, Value>(
-  base: Write<Op> | null,
-  history: readonly Write<Op>[],
-  rules: KeyRules<Op, Value>,
-  end = history.length,
-): ValueUnder<Op, Value> {
-  if (end === 0 || !needsReplay(base, history[0], rules)) return foldOver(base, history, rules, end);
-  const replay = replayOf(base, history.slice(0, end), rules);
-  const folded = foldOver(replay.base, [...replay.history, ...history.slice(end)], rules, replay.history.length);
-  // Operations on a dropped value give nonsense, which a reader with a slow clock would not find expired.
-  return folded?.kind === 'value' && folded.expires !== null && folded.expires === droppedAt(base) ? null : folded;
-}
-
-function foldOver<Op, Value>(
-  base: Write<Op> | null,
-  history: readonly Write<Op>[],
-  rules: KeyRules<Op, Value>,
-  end: number,
-): ValueUnder<Op, Value> {
-  let first = end - 1;
-  for (; first >= 0; first--) {
-    if (setsValue(history[first] as Write<Op>, rules) && !isSuperseded(history, first, rules)) break;
-  }
-  const start = startAt(base, history[first], rules);
-  if (start !== null && first === end - 1 && start.summary === undefined) return foldAlone(start, rules);
-  const compacted = start === history[first] ? base : start;
-  const fold = new KeyFold(start === null ? null : startOf(start, rules), rules);
-  if (first < end - 1) {
-    const effects = new Effects(history, rules);
-    for (let i = 0; i < end; i++) {
-      const write = history[i] as Write<Op>;
-      if (effects.take(write) && i > first && !isDropped(write, rules) && !isIncluded(compacted, write, rules)) {
-        fold.take(write);
-      }
-    }
-  }
-  return fold.folded();
-}
 
 /** True for a put whose value was dropped. An emptied put-if-absent of an expired value still takes effect. */
 function isDropped<Op, Value>({ valueDropped, operation }: Write<Op>, { machine }: KeyRules<Op, Value>): boolean {
@@ -229,6 +229,21 @@ export class KeyFold<Op, Value> {
 /** True if the operation reads other keys, and this replica prunes their history. */
 export function needsWholeHistory<Op, Value>(operation: Op, { machine, readings }: KeyRules<Op, Value>): boolean {
   return readings === undefined && machine.reads(operation).length > 0;
+}
+
+/** The position of `stamp` in `history`, or its insertion point. */
+export function positionOf<Op>(history: History<Op>, stamp: AcceptStamp, order: StampOrder): number {
+  const { length } = history;
+  // Most received writes follow all others.
+  if (length === 0 || order(history.at(length - 1) as AcceptStamp, stamp) < 0) return length;
+  let at = countEarlier(history, stamp.acceptTime);
+  while (at < history.length && order(history.at(at) as AcceptStamp, stamp) < 0) at += 1;
+  return at;
+}
+
+/** The history of an entry, for a caller that needs only some of its writes. */
+export function viewOf<Op>(entry: KeyEntry<Op>): History<Op> {
+  return entry.view ?? entry.history;
 }
 
 /** Returns the history with these writes inserted. Each position holds once the writes before it are inserted. */

@@ -12,6 +12,9 @@ import { decodeWrites, encodeWrites, type Reference } from './write-codec.js';
  * A value alone cannot say where a late write belongs: a removal from last month must lose to yesterday's addition. So
  * a base may keep a trail: its last operations, and the floor, which is the base before them. A write that sorts among
  * these operations is replayed with them, exactly as if they were still in the log (invariant 6).
+ *
+ * A write that precedes even the floor has lost its place. It is applied after the floor, unless the floor already
+ * includes it.
  */
 
 /** A base, taken apart. */

@@ -9,28 +9,70 @@ import {
 } from '../../../base/ids.js';
 import type { Summary } from '../../../base/summary-codec.js';
 
+/*
+ * Bayou's rule (Terry et al., SOSP 1995): the replica that accepts a write stamps it with its own clock and identity,
+ * without asking any other. Every replica sorts writes by these stamps, in whichever order they arrive. Replicas that
+ * have the same writes therefore apply them in the same order, and compute the same values (keys/key-history.ts).
+ *
+ * `AcceptStamp`, `stampOrder` and the required fields of `Write` are that rule. The optional fields of a write serve
+ * expiry, batches, conflicts, devices and compaction. `stampOrder` reads none of them.
+ */
+
 /** The timestamp of a write. Stamps are totally ordered by accept time, then origin. A batch has one stamp. */
 export interface AcceptStamp {
+  /** The replica that accepted the write: its ID, and the incarnation of its data directory. */
   readonly origin: Origin;
   /** The reading of the origin's clock that the write got: strictly increasing for each origin, from 1. */
   readonly acceptTime: number;
 }
 
+/** The cluster-wide rule for which replica id wins on equal accept times. */
+export type TieBreak = 'higher' | 'lower';
+
+export type StampOrder = (a: AcceptStamp, b: AcceptStamp) => number;
+
+/** The total order of writes: negative if `a` is applied before `b`. Of two puts, the one that is applied last wins. */
+export function stampOrder(tieBreak: TieBreak): StampOrder {
+  const direction = tieBreak === 'higher' ? 1 : -1;
+  return (a, b) => {
+    // Returning the difference would allocate a heap number.
+    if (a.acceptTime !== b.acceptTime) return a.acceptTime < b.acceptTime ? -1 : 1;
+    return direction * compareOrigins(a.origin, b.origin);
+  };
+}
+
 /** An operation in the log. (client, clientTime) identifies it permanently, also across retries. */
 export interface Write<Op> extends AcceptStamp {
   readonly client: ClientId;
+  /** The client's sequence number. A retry repeats it, but gets a second stamp if another replica accepts it. */
   readonly clientTime: number;
   readonly key: string;
   readonly operation: Op;
+
+  // Expiry and batches.
+
   /** The time of day at which it was accepted, in the unit of accept times. Absent: the accept time is close enough. */
   readonly date?: number;
-  /** Set if the operation was accepted a second time, and takes effect at this stamp (editions/resubmitted.ts). */
-  readonly resubmitted?: true;
   /** Set in each part of a batch. The parts share stamp, client and client time, and replicate together. */
   readonly part?: true;
+
+  // What the writer knew, which tells an update from a conflict (keys/causality.ts). A *blind* write is one that does
+  // not read the value: a put or delete. It *replaces* its client's earlier writes on the key, so they can be pruned.
+
   /**
-   * For a session's write: it and its client's later ones follow this accept time wherever they are accepted. Absent:
-   * 0.
+   * For a blind write or patch: the last blind write that it overwrote, if any. A replaced write is skipped, because it
+   * may be pruned: if a client overwrites A with B, and then replaces B with C, both B and C name A.
+   */
+  readonly over?: AcceptStamp | undefined;
+  /** Also overwritten: each origin's last change after `over`, and what the writes that it replaces overwrote. */
+  readonly overToo?: readonly AcceptStamp[] | undefined;
+  /** For a blind write: it does not replace its client's writes up to this accept time. Absent: 0. */
+  readonly keepsOwnWritesUpTo?: number | undefined;
+
+  // Lower bounds on the write's accept time. A write has at most one (`Bound`).
+
+  /**
+   * For a session's write: every replica stamps it, and its client's later writes, after this accept time. Absent: 0.
    */
   readonly after?: number | undefined;
   /** For a device's write: the accept time at which the device made it (overruling.ts). */
@@ -39,22 +81,21 @@ export interface Write<Op> extends AcceptStamp {
    * For a device's put or delete, instead of `madeAt`: it has lost to a write that was made later, and takes no effect.
    */
   readonly overruled?: true;
-  /**
-   * For a blind write or patch: the last blind write that it overwrote, if any. If it replaces that write, it inherits
-   * that write's `over` instead (causality.ts).
-   */
-  readonly over?: AcceptStamp | undefined;
-  /** Also overwritten: each origin's last change after `over`, and what the writes that it replaces overwrote. */
-  readonly overToo?: readonly AcceptStamp[] | undefined;
-  /** For a blind write: it does not replace its client's writes up to this accept time. Absent: 0. */
-  readonly keepsOwnWritesUpTo?: number | undefined;
+
+  // What pruning and compaction leave.
+
   /**
    * Set once the value was dropped, because it was knowingly overwritten or has expired. Its client and client time
    * stay for retries to yield to, and the expiry for late operations.
    */
   readonly valueDropped?: true | undefined;
-  /** Set in a base that summarizes more than one put or delete. */
+  /** Set in a *base*, the write that stands for a key's compacted writes, if they are more than one put or delete. */
   readonly summary?: Summary | undefined;
+
+  // Only in writes of earlier releases.
+
+  /** Set if the operation was accepted a second time, and takes effect at this stamp (editions/resubmitted.ts). */
+  readonly resubmitted?: true;
 }
 
 /** A write under construction. On Node.js 20, spreading an object and adding fields takes microseconds. */
@@ -240,22 +281,7 @@ export function nameStamp({ origin, acceptTime }: AcceptStamp): string {
   return `${acceptTime}@${origin}`;
 }
 
-/** The cluster-wide rule for which replica id wins on equal accept times. */
-export type TieBreak = 'higher' | 'lower';
-
-export type StampOrder = (a: AcceptStamp, b: AcceptStamp) => number;
-
-/** The total order of writes. */
-export function stampOrder(tieBreak: TieBreak): StampOrder {
-  const direction = tieBreak === 'higher' ? 1 : -1;
-  return (a, b) => {
-    // Returning the difference would allocate a heap number.
-    if (a.acceptTime !== b.acceptTime) return a.acceptTime < b.acceptTime ? -1 : 1;
-    return direction * compareOrigins(a.origin, b.origin);
-  };
-}
-
-/** A position in the run of an origin, which is ordered by accept time and then by key. */
+/** A position in the *run* of an origin: its writes, ordered by accept time and then by key. */
 export interface RunPosition {
   readonly acceptTime: number;
   /** Null: after all writes of that accept time. */

@@ -8,7 +8,7 @@ import { type Done, fail, promised, succeed } from '../base/outcome.js';
 import { setAside } from '../disk/node/set-aside.js';
 import { GroupLog } from '../group/host/group-log.js';
 import type { GroupDisk, GroupStorage, Identity } from '../group/host/ports.js';
-import type { GroupRecords } from '../group/raft/member.js';
+import type { GroupRecords } from '../group/raft/records.js';
 
 /** The subdirectory of a data directory that holds the group's log. */
 export const GROUP_FOLDER = 'group';

@@ -3,7 +3,7 @@ import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Cancel, Timers } from '../../base/time.js';
 import { GroupState } from '../machine/group-state.js';
 import { isSqlCommit, tryDecodeSqlCommit } from '../machine/sql-commit.js';
-import type { GroupRecords } from '../raft/member.js';
+import type { GroupRecords } from '../raft/records.js';
 import { membersIn } from './continuation.js';
 import { NO_LEADER } from './leader-requests.js';
 import { GROUP_LIMITS, type GroupLimits } from './limits.js';

@@ -1,5 +1,5 @@
 import type { MemberNumber, Members } from '../raft/entry.js';
-import type { GroupRecords } from '../raft/member.js';
+import type { GroupRecords } from '../raft/records.js';
 
 /*
  * A group that continues from old data has lost the end of its log, whose indexes were fencing tokens. So its log

@@ -1,6 +1,6 @@
 import type { OrderName } from '../raft/election-policy.js';
 import type { Members } from '../raft/entry.js';
-import type { GroupRecords } from '../raft/member.js';
+import type { GroupRecords } from '../raft/records.js';
 import { parseMember } from './address-book.js';
 import type { DormantState } from './calls.js';
 import { continued, indexAfterLoss, membersIn } from './continuation.js';

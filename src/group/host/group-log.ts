@@ -11,7 +11,8 @@ import {
 } from '../../disk/write-ahead-log.js';
 import type { Entry, SnapshotHead } from '../raft/entry.js';
 import { readEntry, readMembers, writeEntry, writeMembers } from '../raft/entry-codec.js';
-import type { Batch, GroupRecords, MemberState } from '../raft/member.js';
+import type { Batch } from '../raft/local-state.js';
+import type { GroupRecords, MemberState } from '../raft/records.js';
 
 /*
  * A member's Raft log on disk. It is a write-ahead log in its own directory, because the key-value store's checkpoints

@@ -10,8 +10,9 @@ import { encodeSqlCommit, isSqlCommit, type SqlCommit, tryDecodeSqlCommit } from
 import type { SqlState } from '../machine/sql-state.js';
 import { type ElectionPolicy, RAFT } from '../raft/election-policy.js';
 import type { Entry, MemberNumber, Members, Position, SnapshotHead } from '../raft/entry.js';
-import { type GroupRecords, Member } from '../raft/member.js';
+import { Member } from '../raft/member.js';
 import type { Message, SnapshotChunk } from '../raft/message.js';
+import type { GroupRecords } from '../raft/records.js';
 import type { NodeReply, NodeRequest, SqlReply, SqlRequest } from './calls.js';
 import type { Events, WatchedNodes } from './events.js';
 import { KeyExpiry } from './key-expiry.js';

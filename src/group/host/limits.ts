@@ -1,5 +1,5 @@
 import type { StateLimits } from '../machine/group-state.js';
-import { MEMBER_LIMITS, type MemberLimits } from '../raft/member.js';
+import { MEMBER_LIMITS, type MemberLimits } from '../raft/limits.js';
 
 export interface GroupLimits extends MemberLimits {
   /** The log is compacted once this many entries, or command bytes, follow the last snapshot. */

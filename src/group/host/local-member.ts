@@ -6,7 +6,7 @@ import type { Random } from '../../base/random.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import { ELECTION_POLICIES, type OrderName } from '../raft/election-policy.js';
 import type { MemberNumber } from '../raft/entry.js';
-import type { GroupRecords } from '../raft/member.js';
+import type { GroupRecords } from '../raft/records.js';
 import { membersOf } from './address-book.js';
 import type { PostgresBackupSource } from './backup-source.js';
 import {

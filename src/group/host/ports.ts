@@ -5,8 +5,9 @@ import type { SqlCommit } from '../machine/sql-commit.js';
 import type { SqlState } from '../machine/sql-state.js';
 import type { OrderName } from '../raft/election-policy.js';
 import type { MemberEntry, MemberNumber } from '../raft/entry.js';
-import type { Batch, GroupRecords, MemberState } from '../raft/member.js';
+import type { Batch } from '../raft/local-state.js';
 import type { Message } from '../raft/message.js';
+import type { GroupRecords, MemberState } from '../raft/records.js';
 import type { StoredAddress } from './address-book.js';
 import type {
   GroupCallName,

@@ -2,8 +2,9 @@ import { concatBytes } from '../../base/byte-codec.js';
 import type { Timers } from '../../base/time.js';
 import type { GroupState } from '../machine/group-state.js';
 import type { MemberNumber, SnapshotHead } from '../raft/entry.js';
-import type { GroupRecords, Member } from '../raft/member.js';
+import type { Member } from '../raft/member.js';
 import type { SnapshotChunk } from '../raft/message.js';
+import type { GroupRecords } from '../raft/records.js';
 import type { GroupLimits } from './limits.js';
 import type { GroupDatabases } from './ports.js';
 

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { MULTI_PAXOS, RAFT } from '../../../src/group/raft/election-policy.js';
-import { MEMBER_LIMITS, Member } from '../../../src/group/raft/member.js';
+import { MEMBER_LIMITS } from '../../../src/group/raft/limits.js';
+import { Member } from '../../../src/group/raft/member.js';
 
 const MEMBERS = new Map([1, 2, 3].map((number) => [number, { part: 'voter', name: `${number}` }]));
 const entry = (index, epoch) => ({ index, epoch, command: new Uint8Array([index]), members: null });

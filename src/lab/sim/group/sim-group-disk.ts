@@ -4,7 +4,7 @@ import { type Done, fail, succeed } from '../../../base/outcome.js';
 import type { Checksum, WriteAheadLogOptions } from '../../../disk/write-ahead-log.js';
 import { GroupLog } from '../../../group/host/group-log.js';
 import type { GroupDisk, GroupStorage, Identity } from '../../../group/host/ports.js';
-import type { GroupRecords } from '../../../group/raft/member.js';
+import type { GroupRecords } from '../../../group/raft/records.js';
 import type { FaultyDirectory } from '../disk/faulty-directory.js';
 import type { SimDatabases } from '../sqlite/sim-databases.js';
 

@@ -1,9 +1,11 @@
 import type { Random } from '../../../base/random.js';
 import type { ElectionPolicy } from '../../../group/raft/election-policy.js';
 import type { Entry, MemberNumber, Members, SnapshotHead } from '../../../group/raft/entry.js';
-import { MEMBER_LIMITS, Member, type MemberLimits, type MemberState } from '../../../group/raft/member.js';
+import { MEMBER_LIMITS, type MemberLimits } from '../../../group/raft/limits.js';
+import { Member } from '../../../group/raft/member.js';
 import type { Envelope, Message } from '../../../group/raft/message.js';
 import { encodeMessages } from '../../../group/raft/message-codec.js';
+import type { MemberState } from '../../../group/raft/records.js';
 
 /*
  * Model-checks a group of three members, up to a number of events: reordered and lost messages, timeouts, proposals,

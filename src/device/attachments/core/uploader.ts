@@ -65,6 +65,20 @@ interface Backoff {
   cancel: Cancel | null;
 }
 
+/** One turn of an upload or a check. */
+interface Transfer {
+  /** The entry at the beginning of the turn. */
+  readonly first: Entry;
+  readonly server: string;
+  /** Where the next piece begins; null if the server is only asked how much it has. */
+  offset: number | null;
+  /** The block in memory, and its index. */
+  block?: Uint8Array | undefined;
+  index: number;
+  /** The number of pieces after which the server had no more than before. */
+  stalls: number;
+}
+
 /**
  * Brings the content that a device wrote to the servers (docs/internals/protocol/devices.md). Content leaves the queue
  * only if a server has it, its key no longer needs it, or the user discards it. One uploader for each storage is enough,
@@ -290,61 +304,93 @@ export class Uploader {
 
   /** Sends pieces from wherever the server is, until it has all of them or a smaller upload is waiting. */
   *#transfer(first: Entry, server: string, rank: number): Task<void> {
-    const { keys, ledger, blockBytes, send, progressed } = this.#parts;
-    const { id, key, size } = first;
-    let index: number = -1;
-    let block: Uint8Array | undefined;
+    const { keys, ledger, send } = this.#parts;
+    const { id, size } = first;
     // Content that a server has had, or should not need, is only asked about.
-    let offset = rank === CHECK || first.holders !== undefined ? null : (this.#offsets.get(id) ?? 0);
-    for (let stalls = 0; ; ) {
-      const at = offset ?? 0;
-      if (offset !== null && at < size && Math.floor(at / blockBytes) !== index) {
-        index = Math.floor(at / blockBytes);
-        block = yield* ledger.block(first, index);
-      }
-      const bytes = offset === null ? null : (block?.subarray(at % blockBytes) ?? null);
+    const offset = rank === CHECK || first.holders !== undefined ? null : (this.#offsets.get(id) ?? 0);
+    const transfer: Transfer = { first, server, offset, index: -1, stalls: 0 };
+    for (;;) {
+      const bytes = yield* this.#nextPiece(transfer);
+      const at = bytes === null ? 0 : (transfer.offset as number);
       const holders = this.#holders;
       const { isCaughtUp } = keys.link;
-      const receipt = yield* until<Receipt>((done) => send(server, first, bytes === null ? 0 : at, bytes, done));
+      const receipt = yield* until<Receipt>((done) => send(server, first, at, bytes, done));
       this.#failures = 0;
       const holder = receipt.holder ?? this.#unnamed;
       // If the device has reconnected during the request, the answer may be from a run that has ended. Counting that
       // run would make the records that name it look checked, and a server restored meanwhile would not be asked.
-      if (holders === this.#holders && !holders.has(holder)) {
-        // A run replaces the earlier ones of its replica.
-        for (const other of holders) if (other.split('#')[0] === holder.split('#')[0]) holders.delete(other);
-        holders.add(holder);
-        this.#considerAll();
-      }
+      if (holders === this.#holders) this.#meet(holder);
+
       const entry = ledger.entries.get(id);
       if (entry === undefined || !this.#isActive) return;
       if (receipt.kind !== 'received') return yield* this.#refused(entry, receipt, holder, isCaughtUp);
       if (receipt.bytes >= size) return this.#settle(entry, holder, receipt.isReplicated || this.#isOld(entry));
       // The disk of this server was reverted, so nothing that it confirmed counts any more.
       if (entry.holders?.includes(holder) === true) return this.#distrust(holder);
-      // A block can be missing although the record does not say so, as after an eviction that a full storage could not
-      // record. With no bytes to send, this loop would repeat its question for ever.
-      if (entry.isEvicted === true || (offset !== null && bytes === null)) {
-        const message = `the server lacks the content of ${JSON.stringify(key)}, and the device no longer has it`;
-        throw new BaristaError('ERR_NO_CONTENT', message);
-      }
-      if (!entry.isQueued) {
-        // A check has found a server without the content, such as one restored from a backup. The device may have the
-        // last copy, so it returns to the queue, where the cache cannot evict it.
-        ledger.save({ ...entry, holders: [], isQueued: true, isReplicated: false });
-      } else if (bytes !== null && receipt.bytes <= at) {
-        // The server has lost earlier pieces, or a proxy has chosen another server, so the upload resumes at its
-        // offset. If that repeats, the device backs off, or it could resend the same pieces in a tight loop.
-        stalls += 1;
-        if (stalls > 1) throw BaristaError.of('ERR_CONN', `${server} keeps losing the beginning of an upload`);
-      }
-      if (bytes !== null && receipt.bytes > at) this.#backoffs.delete(id);
-      offset = receipt.bytes;
-      this.#offsets.set(id, offset);
-      progressed(id, offset);
-      const isOvertaken = this.#turns.lowest < (this.#rankOf(ledger.entries.get(id) ?? entry) ?? CHECK);
-      if (bytes !== null && (isOvertaken || !keys.link.servers.includes(server))) return;
+
+      this.#advance(transfer, entry, bytes, receipt.bytes);
+      if (bytes !== null && this.#endsTurn(entry, server)) return;
     }
+  }
+
+  /** The rest of the block at the transfer's offset; null for a question, or if the device lacks that block. */
+  *#nextPiece(transfer: Transfer): Task<Uint8Array | null> {
+    const { ledger, blockBytes } = this.#parts;
+    const { first, offset } = transfer;
+    if (offset === null) return null;
+    const index = Math.floor(offset / blockBytes);
+    if (offset < first.size && index !== transfer.index) {
+      transfer.index = index;
+      transfer.block = yield* ledger.block(first, index);
+    }
+    return transfer.block?.subarray(offset % blockBytes) ?? null;
+  }
+
+  /** Records a holder that has answered on this connection. */
+  #meet(holder: string): void {
+    const holders = this.#holders;
+    if (holders.has(holder)) return;
+    // A run replaces the earlier ones of its replica.
+    for (const other of holders) if (other.split('#')[0] === holder.split('#')[0]) holders.delete(other);
+    holders.add(holder);
+    this.#considerAll();
+  }
+
+  /** Continues from the `received` bytes of a server that lacks the rest. Throws if the upload cannot progress. */
+  #advance(transfer: Transfer, entry: Entry, bytes: Uint8Array | null, received: number): void {
+    const { ledger, progressed } = this.#parts;
+    const { first, server, offset } = transfer;
+    const { id, key } = first;
+    const at = offset ?? 0;
+    // A block can be missing although the record does not say so, as after an eviction that a full storage could not
+    // record. With no bytes to send, the transfer would repeat its question for ever.
+    if (entry.isEvicted === true || (offset !== null && bytes === null)) {
+      const message = `the server lacks the content of ${JSON.stringify(key)}, and the device no longer has it`;
+      throw new BaristaError('ERR_NO_CONTENT', message);
+    }
+
+    if (!entry.isQueued) {
+      // A check has found a server without the content, such as one restored from a backup. The device may have the
+      // last copy, so it returns to the queue, where the cache cannot evict it.
+      ledger.save({ ...entry, holders: [], isQueued: true, isReplicated: false });
+    } else if (bytes !== null && received <= at) {
+      // The server has lost earlier pieces, or a proxy has chosen another server, so the upload resumes at its
+      // offset. If that repeats, the device backs off, or it could resend the same pieces in a tight loop.
+      transfer.stalls += 1;
+      if (transfer.stalls > 1) throw BaristaError.of('ERR_CONN', `${server} keeps losing the beginning of an upload`);
+    }
+
+    if (bytes !== null && received > at) this.#backoffs.delete(id);
+    transfer.offset = received;
+    this.#offsets.set(id, received);
+    progressed(id, received);
+  }
+
+  /** True if a smaller upload is waiting, or the device has left this server. */
+  #endsTurn(entry: Entry, server: string): boolean {
+    const { keys, ledger } = this.#parts;
+    const isOvertaken = this.#turns.lowest < (this.#rankOf(ledger.entries.get(entry.id) ?? entry) ?? CHECK);
+    return isOvertaken || !keys.link.servers.includes(server);
   }
 
   *#refused(

@@ -132,13 +132,12 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** The layers of the store's core, from the lowest up. A file belongs to the layer with the longest matching path. */
+/** The folders of the store's core, from the lowest layer up. */
 const CORE_LAYERS = [
   'model/',
   'time/',
   'messages/',
   'ports/',
-  'editions/resubmitted.ts',
   'keys/',
   'bases/',
   'conflicts/',
@@ -207,8 +206,7 @@ function moduleOf(path) {
 }
 
 function layerOf(path) {
-  const [layer] = CORE_LAYERS.filter((it) => path.startsWith(it)).sort((a, b) => b.length - a.length);
-  return CORE_LAYERS.indexOf(layer);
+  return CORE_LAYERS.indexOf(`${dirname(path)}/`);
 }
 
 function withoutComments(text) {
@@ -244,7 +242,7 @@ describe('the source tree', () => {
     expect(wrong).toEqual([]);
   });
 
-  test("a folder of the store's core imports only from lower layers", () => {
+  test("a folder of the store's core imports only from lower ones, so no two import each other", () => {
     const core = sources.filter(({ path }) => path.startsWith('src/kv/core/'));
     expect(core.filter(({ path }) => layerOf(path) < 0).map(({ path }) => path)).toEqual([]);
     const wrong = core.flatMap(({ path, imports }) =>

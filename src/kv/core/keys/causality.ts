@@ -1,6 +1,6 @@
 import { isDeviceClient } from '../../../base/device-id.js';
-import { isVoid, withdrawsCopies } from '../editions/resubmitted.js';
 import type { KeyRules } from '../model/key-rules.js';
+import { isVoid, withdrawsCopies } from '../model/resubmitted.js';
 import { type AcceptStamp, hasSameStamp, type StampOrder, type Write } from '../model/write.js';
 
 /*

@@ -1,8 +1,8 @@
 import type { Origin } from '../../../base/ids.js';
 import { countBefore } from '../../../base/maps.js';
-import { withdrawsCopies } from '../editions/resubmitted.js';
 import type { KeyReading, KeyRules } from '../model/key-rules.js';
 import { CORE_LIMITS } from '../model/limits.js';
+import { withdrawsCopies } from '../model/resubmitted.js';
 import { type AcceptStamp, dateOf, nameWrite, type StampOrder, type Write } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
 import { basisOfAbsence, vectorOf } from './absence.js';

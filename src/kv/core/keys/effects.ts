@@ -1,8 +1,8 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
-import { withdrawalsIn, yieldsToCopy } from '../editions/resubmitted.js';
 import type { History } from '../model/history.js';
 import { isWithinRetries, type KeyRules } from '../model/key-rules.js';
+import { withdrawalsIn, yieldsToCopy } from '../model/resubmitted.js';
 import type { Write } from '../model/write.js';
 import { isOverrulable, isOverruled, madeOf, overrules } from './overruling.js';
 

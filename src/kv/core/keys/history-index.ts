@@ -1,8 +1,8 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
-import { withdrawsCopies } from '../editions/resubmitted.js';
 import { countEarlier, type History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
+import { withdrawsCopies } from '../model/resubmitted.js';
 import { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, hasSameStamp, isMoved, stampOf, type Write } from '../model/write.js';
 import { Authors } from './authors.js';

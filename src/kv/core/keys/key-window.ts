@@ -1,6 +1,6 @@
-import { isVoid } from '../editions/resubmitted.js';
 import type { History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
+import { isVoid } from '../model/resubmitted.js';
 import { plainOf, type Write } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
 import type { ValueUnder } from './key-history.js';

@@ -1,9 +1,9 @@
 import { deviceOfClient } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
 import type { Folding } from '../../../base/state-machine.js';
-import { isVoid, withdrawerOf } from '../editions/resubmitted.js';
 import type { Fate, WriteName } from '../messages/history.js';
 import type { KeyRules } from '../model/key-rules.js';
+import { isVoid, withdrawerOf } from '../model/resubmitted.js';
 import { listOf } from '../model/sequences.js';
 import { dateOf, hasSameStamp, stampOf, type Write } from '../model/write.js';
 import { Effects, yieldsTo } from './effects.js';

@@ -2,8 +2,8 @@ import { isDeviceClient } from '../../../base/device-id.js';
 import { compareOrigins } from '../../../base/ids.js';
 import type { StateMachine } from '../../../base/state-machine.js';
 import { RESTARTS_MAX, type Share, type Summary } from '../../../base/summary-codec.js';
-import { withdrawsCopies } from '../editions/resubmitted.js';
 import { isWithinRetries, type KeyRules } from '../model/key-rules.js';
+import { withdrawsCopies } from '../model/resubmitted.js';
 import type { VersionVector } from '../model/version-vector.js';
 import {
   type AcceptStamp,

@@ -1,7 +1,7 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { Summary } from '../../../base/summary-codec.js';
-import { withdrawsCopies } from '../editions/resubmitted.js';
 import type { KeyRules } from '../model/key-rules.js';
+import { withdrawsCopies } from '../model/resubmitted.js';
 import { listOf } from '../model/sequences.js';
 import { isMoved, nameOperation, type StampOrder, type Write, withCausality } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';

@@ -1,6 +1,5 @@
 import { compareKeys } from '../../../base/ids.js';
 import { isRefused, type Refused, refused } from '../../../base/outcome.js';
-import { isInCausalOrder } from '../editions/resubmitted.js';
 import { isSuperseded } from '../keys/effects.js';
 import {
   foldHistory,
@@ -25,6 +24,7 @@ import {
   type WatchRequest,
 } from '../messages/watch.js';
 import type { History } from '../model/history.js';
+import { isInCausalOrder } from '../model/resubmitted.js';
 import { VersionVector } from '../model/version-vector.js';
 import { hasSameStamp, stampOf, type Write } from '../model/write.js';
 import type { Absences } from './absences.js';

@@ -1,4 +1,4 @@
-import { type AcceptStamp, nameOperation, type Write } from '../model/write.js';
+import { type AcceptStamp, nameOperation, type Write } from './write.js';
 
 /*
  * In editions 1 and 2, a replica that returned after its retirement accepted its undelivered operations a second time, under

@@ -227,10 +227,6 @@ export class WriteAheadLog {
     return this.#batch.filled - PAYLOAD + end - start;
   }
 
-  get isFlushing(): boolean {
-    return this.#inFlight !== null;
-  }
-
   /** The error that fails every flush until the log is reopened; null if the log is healthy. */
   get broken(): BaristaError | null {
     return this.#broken;

@@ -155,7 +155,7 @@ describe('group commit', () => {
     expect(answers).toEqual([]);
     directory.answerNext();
     expect(answers).toEqual(['first true']);
-    directory.answerAll();
+    while (directory.answerNext());
     expect([directory.appends, directory.syncs]).toEqual([2, 2]);
     expect(answers).toHaveLength(21);
   });
@@ -167,7 +167,7 @@ describe('group commit', () => {
     const first = outcomesOf<void>((done) => log.flush(done));
     const second = outcomesOf<void>((done) => log.flush(done));
     expect(second).toEqual([]);
-    directory.answerAll();
+    while (directory.answerNext());
     expect(first).toMatchObject([{ ok: true }]);
     expect(second).toMatchObject([{ ok: true }]);
     expect(directory.syncs).toBe(1);
@@ -207,7 +207,7 @@ describe('segments', () => {
     log.append(bytesOf('c'));
     const last = outcomesOf<void>((done) => log.flush(done));
     expect(rotated).toEqual([]);
-    directory.answerAll();
+    while (directory.answerNext());
     expect(rotated).toEqual([{ ok: true, value: 2 }]);
     expect(last).toMatchObject([{ ok: true }]);
     expect(log.dropBefore(2)).toMatchObject({ ok: true });
@@ -253,7 +253,7 @@ describe('a failure', () => {
       const directory = new FaultyDirectory(seed, { sectorBytes: 16, answers: 'when told' });
       const { log } = open(directory);
       flushed(log, 'kept');
-      directory.answerAll();
+      while (directory.answerNext());
       directory.failAt(call, 1);
       const outcomes: Outcome<unknown>[] = [];
       log.append(bytesOf('in doubt'));
@@ -261,7 +261,7 @@ describe('a failure', () => {
       log.append(bytesOf('waits'));
       log.flush((outcome) => outcomes.push(outcome));
       log.flushAndRotate((outcome) => outcomes.push(outcome));
-      directory.answerAll();
+      while (directory.answerNext());
       log.append(bytesOf('later'));
       log.flush((outcome) => outcomes.push(outcome));
       log.flushAndRotate((outcome) => outcomes.push(outcome));
@@ -275,7 +275,7 @@ describe('a failure', () => {
       expect([['kept'], ['kept', 'in doubt']]).toContainEqual(again.found);
       again.log.append(bytesOf('after'));
       const flush = outcomesOf<void>((done) => again.log.flush(done));
-      directory.answerAll();
+      while (directory.answerNext());
       expect(flush).toMatchObject([{ ok: true }]);
       directory.crash();
       expect(open(directory).found).toEqual([...again.found, 'after']);
@@ -331,7 +331,7 @@ describe('a log that closes', () => {
     const closedAgain = outcomesOf<void>((done) => log.close(done));
     expect(second).toMatchObject([{ ok: false, error: { code: 'ERR_CLOSED' } }]);
     expect([first, closed]).toEqual([[], []]);
-    directory.answerAll();
+    while (directory.answerNext());
     expect(first).toMatchObject([{ ok: true }]);
     expect([closed.length, closedAgain.length]).toEqual([1, 1]);
     expect(outcomesOf<void>((done) => log.close(done))).toMatchObject([{ ok: true }]);
@@ -651,7 +651,7 @@ describe('acknowledged records survive any crash, and no record is partial', () 
         directory.heal();
         if (draw < 92) {
           owner.close();
-          directory.answerAll();
+          while (directory.answerNext());
         } else if (draw < 95) {
           directory.kill();
         } else {

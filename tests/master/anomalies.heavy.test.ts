@@ -1,7 +1,8 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { checkHistory } from '../../src/lab/check/check.js';
-import { formatLine, parseHistory } from '../../src/lab/check/json-lines.js';
+import { formatLine } from '../../src/lab/check/json-lines.js';
+import { parseHistory } from '../lab/check/parse-history.js';
 import { judged } from './judged.js';
 import { example } from './picture/draw.js';
 import { folderWith, JOINS, tested } from './testing/folder.js';

@@ -49,7 +49,6 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'lab/check',
     'attachments',
     'device/attachments/core',
-    'hub',
     'device/core',
     'device/protocol',
     'device/service',
@@ -165,7 +164,7 @@ const ADAPTERS = /\/node\/|^src\/lab\/sim\/sqlite\/simulated-/;
 
 const PROMISES = /\bawait\b|\basync\b/;
 /** The hub's simulator runs the real uplink, which uses promises. It settles all of them between two events. */
-const DRAINED = /^src\/lab\/hub\//;
+const DRAINED = /^tests\/lab\/hub\//;
 
 const BANNED: readonly (readonly [RegExp, string])[] = [
   [/\bDate\b/, 'take the time as an input, or the Clock port'],
@@ -186,7 +185,7 @@ const NOT_IN_YARN: readonly (readonly [RegExp, string])[] = [
   [/\b(?:writeFile|appendFile)\b.* from 'node:fs\/promises'/, 'take createWriteStream: these accept no stream'],
 ];
 
-const sources = ['src', 'master'].flatMap((top) =>
+const sourcesIn = (top) =>
   readdirSync(join(ROOT, top), { recursive: true, encoding: 'utf8' })
     .filter((name) => /\.tsx?$/.test(name))
     .map((name) => {
@@ -196,8 +195,10 @@ const sources = ['src', 'master'].flatMap((top) =>
         relative(ROOT, resolve(ROOT, dirname(path), `${target}.ts${x}`)),
       );
       return { path, text, imports };
-    }),
-);
+    });
+
+const sources = ['src', 'master'].flatMap(sourcesIn);
+const hubSimulator = sourcesIn('tests/lab/hub').filter(({ path }) => !path.endsWith('.test.ts'));
 
 function moduleOf(path) {
   return Object.keys(ALLOWED)
@@ -318,6 +319,7 @@ describe('the source tree', () => {
   test('deterministic modules take time, randomness and I/O as inputs', () => {
     const wrong = sources
       .filter(({ path }) => DETERMINISTIC.test(path) && !ADAPTERS.test(path))
+      .concat(hubSimulator)
       .flatMap(({ path, text }) =>
         BANNED.filter(
           ([banned]) => !(banned === PROMISES && DRAINED.test(path)) && banned.test(withoutComments(text)),

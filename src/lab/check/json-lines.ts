@@ -1,6 +1,6 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { isObject } from '../../base/is-object.js';
-import type { Header, History, HistoryEvent } from './history.js';
+import type { Header, HistoryEvent } from './history.js';
 import { type Fields, LINES, type LineType, wrongField } from './line-fields.js';
 
 /*
@@ -105,25 +105,6 @@ export class HistoryReader {
         ? RECORD
         : 'Fix the line, or record the history again: docs/internals/formats/recorded-history.md describes each line.';
     return new BaristaError('ERR_HISTORY', `line ${this.#lines} ${what}`, { cause, advice });
-  }
-}
-
-/** Parses a history from its lines. Its events are read on demand, and once. */
-export function parseHistory(lines: Iterable<string>): History {
-  const reader = new HistoryReader();
-  const rest = lines[Symbol.iterator]();
-  while (reader.header === null) {
-    const next = rest.next();
-    if (next.done === true) break;
-    reader.take(next.value);
-  }
-  return { header: reader.end(), events: eventsOf(reader, rest) };
-}
-
-function* eventsOf(reader: HistoryReader, lines: Iterator<string>): Generator<HistoryEvent> {
-  for (let next = lines.next(); next.done !== true; next = lines.next()) {
-    const event = reader.take(next.value);
-    if (event !== null) yield event;
   }
 }
 

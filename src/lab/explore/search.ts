@@ -50,10 +50,11 @@ const CHECKED_MAX = 8_000_000;
 /** Searches all runs of a small world, breadth first, so that it finds the shortest path to a violation. */
 export class Search {
   readonly world: World;
+  /** The states found so far. */
+  readonly states: StateSet;
   readonly #expansion: Expansion;
   readonly #healing: Healing;
   readonly #limits: SearchLimits;
-  readonly #states: StateSet;
   readonly #violations: Violation[] = [];
   /** The replica states that were found correct, each with the rest of the world. */
   #checked = new Set<number>();
@@ -71,25 +72,25 @@ export class Search {
     this.#expansion = new Expansion(this.world);
     this.#healing = new Healing(this.world);
     this.#limits = limits;
-    this.#states = new StateSet(this.world.width);
-    this.#states.add(this.world.start(), 0);
+    this.states = new StateSet(this.world.width);
+    this.states.add(this.world.start(), 0);
   }
 
   /** Expands up to `count` more states. Returns true when the search is over. */
   advance(count: number): boolean {
     const state = new Uint32Array(this.world.width);
     for (let left = count; left > 0; left--) {
-      if (this.#stopped || this.#done === this.#states.size) return true;
+      if (this.#stopped || this.#done === this.states.size) return true;
       if (this.#done === this.#nextDepth) {
         this.#depth += 1;
-        this.#nextDepth = this.#states.size;
+        this.#nextDepth = this.states.size;
       }
       if (this.#isBeyondLimits()) {
         this.#stopped = true;
         return true;
       }
       const from = this.#done++;
-      this.#states.read(from, state);
+      this.states.read(from, state);
       this.#leave(from, state, []);
     }
     return false;
@@ -98,8 +99,8 @@ export class Search {
   result(): SearchResult {
     const { replicas, ledgers } = this.world;
     return {
-      complete: !this.#stopped && this.#done === this.#states.size,
-      states: this.#states.size,
+      complete: !this.#stopped && this.#done === this.states.size,
+      states: this.states.size,
       transitions: this.#transitions,
       depth: this.#depth,
       quiescent: this.#quiescent,
@@ -110,18 +111,9 @@ export class Search {
     };
   }
 
-  /** Calls `visit` with every state found. The array is reused, so copy it to keep it. */
-  forEachState(visit: (state: Uint32Array) => void): void {
-    const row = new Uint32Array(this.world.width);
-    for (let state = 0; state < this.#states.size; state++) {
-      this.#states.read(state, row);
-      visit(row);
-    }
-  }
-
   #isBeyondLimits(): boolean {
     const { statesMax, depthMax, bytesMax } = this.#limits;
-    return this.#states.size >= statesMax || this.#depth >= depthMax || this.#states.bytes > bytesMax;
+    return this.states.size >= statesMax || this.#depth >= depthMax || this.states.bytes > bytesMax;
   }
 
   /**
@@ -135,7 +127,7 @@ export class Search {
       this.#transitions += 1;
       if (wrong !== null) return this.#violated(from, [...sends, action], wrong);
       if (this.world.isFresh(next)) sent.push({ state: Uint32Array.from(next), action });
-      else if (this.#states.add(next, from)) {
+      else if (this.states.add(next, from)) {
         const found = this.check(next);
         if (found !== null) this.#violated(from, [...sends, action], found);
       }
@@ -215,9 +207,9 @@ export class Search {
     const blocks: Action[][] = [];
     const row = new Uint32Array(this.world.width);
     const target = new Uint32Array(this.world.width);
-    for (let at = state; at > 0; at = this.#states.parent(at)) {
-      this.#states.read(at, target);
-      this.#states.read(this.#states.parent(at), row);
+    for (let at = state; at > 0; at = this.states.parent(at)) {
+      this.states.read(at, target);
+      this.states.read(this.states.parent(at), row);
       blocks.push(this.#blockTo(row, target) ?? []);
     }
     return blocks.reverse().flat();

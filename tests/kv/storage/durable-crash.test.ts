@@ -63,7 +63,7 @@ function runLives(seed: number): string | null {
         const [ours, theirs] = [dump(storage), dump(mirror)];
         if (ours !== theirs && !storage.failed) return `life ${life}: shows ${ours}, and memory ${theirs}`;
       }
-      directory.answerAll();
+      while (directory.answerNext());
     } catch (thrown) {
       if (!(thrown instanceof PowerLoss)) throw thrown;
     }

@@ -2,7 +2,8 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { checkHistory } from '../../../src/lab/check/check.js';
 import type { History } from '../../../src/lab/check/history.js';
-import { formatLine, parseHistory } from '../../../src/lab/check/json-lines.js';
+import { formatLine } from '../../../src/lab/check/json-lines.js';
+import { parseHistory } from './parse-history.js';
 import { playHistory } from './played-history.js';
 
 const HEADER = '{"type":"history","version":1,"tieBreak":"higher","retryWindow":600000}';

@@ -14,9 +14,10 @@ import type {
   Vector,
   WriteEvent,
 } from '../../../src/lab/check/history.js';
-import { formatLine, parseHistory } from '../../../src/lab/check/json-lines.js';
+import { formatLine } from '../../../src/lab/check/json-lines.js';
 import type { CheckName } from '../../../src/lab/check/report.js';
 import { mergesOf } from '../../../src/lab/sim/merging.js';
+import { parseHistory } from './parse-history.js';
 
 export const ALL: readonly GuaranteeName[] = [
   'read-your-writes',

@@ -78,7 +78,7 @@ describeLong('every run of a small world keeps all guarantees', () => {
     const search = explore(options);
     const { replicas, ids } = search.world;
     let folded = 0;
-    search.forEachState((state) => {
+    forEachState(search, (state) => {
       if (ids.some((_, i) => replicas.facts(search.world.node(state[i] as number).replica).base > 0)) folded += 1;
     });
     expect(search.result()).toMatchObject({ complete: true, violations: [] });
@@ -89,6 +89,15 @@ describeLong('every run of a small world keeps all guarantees', () => {
     expectSound(world(['put a, put b', 'get b, put a'], { replicas: 2, guarantees: GUARANTEES }), 500);
   });
 });
+
+/** Calls `visit` with every state found. The array is reused, so copy it to keep it. */
+function forEachState({ world, states }: Search, visit: (state: Uint32Array) => void): void {
+  const row = new Uint32Array(world.width);
+  for (let state = 0; state < states.size; state++) {
+    states.read(state, row);
+    visit(row);
+  }
+}
 
 describe('a mistake is found, by a shortest run that shows it', () => {
   const worlds: Readonly<Record<keyof typeof MISTAKES, WorldOptions>> = {
@@ -147,7 +156,7 @@ describeLong('the search is exhaustive', () => {
     expect(search.result().violations).toEqual([]);
     const { world: at } = search;
     const seen = new Set<string>();
-    search.forEachState((state) => {
+    forEachState(search, (state) => {
       const nodes = at.ids.map((_, i) => at.node(state[i] as number));
       const rest = at.rest(state[at.ids.length] as number);
       const shown = nodes.map(({ replica, pulls }) => {
@@ -224,7 +233,7 @@ describeLong('the search is exhaustive', () => {
       const ledgers = new Set<string>();
       const clients = new Set<string>();
       const replicas = new Set<string>();
-      search.forEachState((state) => {
+      forEachState(search, (state) => {
         const rest = at.rest(state[at.ids.length] as number);
         const ledger = canonical(at.ledgers.at(rest.ledger));
         ledgers.add(ledger);

@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { runHubSeed } from '../../../src/lab/hub/run.js';
-import { FAULTS } from '../../../src/lab/hub/shop.js';
 import { searchLength } from '../../support/length.js';
+import { runHubSeed } from './run.js';
+import { FAULTS } from './shop.js';
 
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 const SEEDS = searchLength('BARISTA_HUB_SEEDS', 60, 160);

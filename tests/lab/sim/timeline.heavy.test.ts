@@ -2,11 +2,12 @@ import { crc32 } from 'node:zlib';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { drawTimeline } from '../../../master/picture/timeline.js';
 import { checkHistory } from '../../../src/lab/check/check.js';
-import { formatLine, parseHistory } from '../../../src/lab/check/json-lines.js';
+import { formatLine } from '../../../src/lab/check/json-lines.js';
 import { generatePlan } from '../../../src/lab/sim/generate.js';
 import { TimelineObserver } from '../../../src/lab/sim/timeline/observer.js';
 import { summarize } from '../../../src/lab/sim/timeline/summary.js';
 import { checkPlan } from '../../../src/lab/sim/verdict.js';
+import { parseHistory } from '../check/parse-history.js';
 import { readPlan } from './plans.js';
 import { plantForgetfulSession } from './planted.js';
 

@@ -105,7 +105,7 @@ function live(
       const [ours, theirs] = [shown(storage), shown(mirror.memory)];
       if (!isSame(ours, theirs)) return `durable storage shows ${nameAll(ours)}, memory ${nameAll(theirs)}`;
     }
-    directory.answerAll();
+    while (directory.answerNext());
   } catch (thrown) {
     if (!(thrown instanceof PowerLoss)) throw thrown;
   }

@@ -106,10 +106,6 @@ export class FaultyDirectory implements LogDirectory {
     return answer !== undefined;
   }
 
-  answerAll(): void {
-    while (this.answerNext());
-  }
-
   /** Cuts the power and restores it. */
   crash(): void {
     this.#endProcess();

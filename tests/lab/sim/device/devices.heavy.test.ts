@@ -2,11 +2,12 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { crc32 } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { checkHistory } from '../../../../src/lab/check/check.js';
-import { formatLine, parseHistory } from '../../../../src/lab/check/json-lines.js';
+import { formatLine } from '../../../../src/lab/check/json-lines.js';
 import { DEVICE_CHECKS } from '../../../../src/lab/check/report.js';
 import { generatePlan } from '../../../../src/lab/sim/generate.js';
 import { writePlan } from '../../../../src/lab/sim/script.js';
 import { checkPlan } from '../../../../src/lab/sim/verdict.js';
+import { parseHistory } from '../../check/parse-history.js';
 import { replay } from '../replay.js';
 
 const FOLDER = new URL('scripts/', import.meta.url);

@@ -1,4 +1,4 @@
-import { pickOf, seededRandom } from '../../base/random.js';
+import { pickOf, seededRandom } from '../../../src/base/random.js';
 import { FAULTS, Shop } from './shop.js';
 
 const FAULTY_MS = 20_000;

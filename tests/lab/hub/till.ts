@@ -1,8 +1,8 @@
-import { BaristaError } from '../../base/errors.js';
-import { SILENT_LOG } from '../../base/log.js';
-import type { Random } from '../../base/random.js';
-import type { Row } from '../../hub/engine.js';
-import type { Pace } from '../../hub/limits.js';
+import { BaristaError } from '../../../src/base/errors.js';
+import { SILENT_LOG } from '../../../src/base/log.js';
+import type { Random } from '../../../src/base/random.js';
+import type { Row } from '../../../src/hub/engine.js';
+import type { Pace } from '../../../src/hub/limits.js';
 import {
   decodeMessage,
   encodeMessage,
@@ -11,12 +11,12 @@ import {
   type Replies,
   type Request,
   requestOf,
-} from '../../hub/protocol.js';
-import { Uplink } from '../../hub/site/uplink.js';
-import { answer } from '../../hub/worker/answers.js';
-import type { Driver } from '../../kv/driver/driver.js';
-import type { Scheduler } from '../sim/scheduler.js';
-import type { SimMachine } from '../sim/sim-machine.js';
+} from '../../../src/hub/protocol.js';
+import { Uplink } from '../../../src/hub/site/uplink.js';
+import { answer } from '../../../src/hub/worker/answers.js';
+import type { Driver } from '../../../src/kv/driver/driver.js';
+import type { Scheduler } from '../../../src/lab/sim/scheduler.js';
+import type { SimMachine } from '../../../src/lab/sim/sim-machine.js';
 import type { ModelEngine } from './model-engine.js';
 
 export const PACE: Pace = { reportMs: 2_000, takeoverMs: 3_000, lingerMs: 100, intervalMs: 300, retryMsMax: 1_500 };

@@ -1,9 +1,9 @@
-import { lossyTextOf } from '../../base/byte-codec.js';
-import { isRefused } from '../../base/outcome.js';
-import { isReservedKey } from '../../base/reserved-keys.js';
-import type { Row } from '../../hub/engine.js';
-import { isBehind, readStatus, type SiteStatus } from '../../hub/status.js';
-import { VersionVector } from '../../kv/core/model/version-vector.js';
+import { lossyTextOf } from '../../../src/base/byte-codec.js';
+import { isRefused } from '../../../src/base/outcome.js';
+import { isReservedKey } from '../../../src/base/reserved-keys.js';
+import type { Row } from '../../../src/hub/engine.js';
+import { isBehind, readStatus, type SiteStatus } from '../../../src/hub/status.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { type Item, timesIn } from './items.js';
 import type { ModelEngine } from './model-engine.js';
 import { DELAY_MS_MAX, PACE, type Till } from './till.js';

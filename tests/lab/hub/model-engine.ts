@@ -1,4 +1,4 @@
-import { compareKeys } from '../../base/ids.js';
+import { compareKeys } from '../../../src/base/ids.js';
 import {
   type Contact,
   type Entry,
@@ -12,8 +12,8 @@ import {
   type Row,
   reporterOf,
   type Site,
-} from '../../hub/engine.js';
-import type { AnsweringEngine } from '../../hub/worker/answers.js';
+} from '../../../src/hub/engine.js';
+import type { AnsweringEngine } from '../../../src/hub/worker/answers.js';
 
 /** Pages of a few rows, so that every reader must continue. */
 const PAGE_ROWS = 7;

@@ -1,6 +1,6 @@
-import { bytesOf } from '../../base/byte-codec.js';
-import type { BatchPart } from '../../kv/core/messages/messages.js';
-import type { KvOperation } from '../../kv/machine/kv.js';
+import { bytesOf } from '../../../src/base/byte-codec.js';
+import type { BatchPart } from '../../../src/kv/core/messages/messages.js';
+import type { KvOperation } from '../../../src/kv/machine/kv.js';
 
 /*
  * An item is a write whose presence a value shows, however it was merged: a key of its own, a member of a set, or a

@@ -21,6 +21,17 @@ describe.skipIf(MISSING !== null)('the archive in PostgreSQL', { timeout: 300_00
     expect((await sql(chain.url, query)).map(({ cents }) => cents)).toEqual([2, 5]);
   });
 
+  test('a prefix matches only at the beginning of a key', async () => {
+    const chain = await Chain.start(await server().newDatabase());
+    await chain.add('shop', { archive: ['sale/'] });
+    const till = await chain.replica('shop', 'till');
+    for (const value of ['first', 'second']) {
+      for (const key of ['sale/1', 'wholesale/1']) await till.session.put(key, value);
+      await chain.untilSent(till);
+    }
+    expect(await sql(chain.url, 'select key, value from hub.archive')).toEqual([{ key: 'sale/1', value: 'first' }]);
+  });
+
   runArchiveStories({
     create: () => server().newDatabase(),
     archived: (url, site) => sql(url, 'select * from hub.archive where site = $1', [site]),

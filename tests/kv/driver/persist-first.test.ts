@@ -6,6 +6,7 @@ import type { Write } from '../../../src/kv/core/model/write.js';
 import type { ReplicaState } from '../../../src/kv/core/ports/state.js';
 import { type KvOperation, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
+import { increment } from '../core/sites.js';
 import { type Node, TERMS, World } from './world.js';
 
 /** Storage whose flushes complete only on demand. */
@@ -119,6 +120,22 @@ describe('while a flush is in flight', () => {
     expect([claimed, other]).toMatchObject([[], [{ ok: true }]]);
     end();
     expect(claimed).toMatchObject([{ value: { kind: 'found' } }]);
+  });
+
+  test('a read of a counter waits for an earlier increment, although the last one is durable', () => {
+    const add = ({ id, line }: Node, amount: number) => {
+      const request = { client: id, clientTime: 1, key: 'n', operation: increment(amount), after: 0, needs: null };
+      return world.answer((done) => line.write(request, 60_000, done)).value.stamp;
+    };
+    end();
+    add(c, 1);
+    const last = add(b, 10);
+    storage.isSlow = true;
+    pull(b, c);
+    const read = get('n');
+    expect(read).toEqual([]);
+    end();
+    expect(read).toMatchObject([{ value: { stamp: last, value: new TextEncoder().encode('11') } }]);
   });
 
   test('no pull carries claims that depend on it', () => {

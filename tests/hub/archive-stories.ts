@@ -10,6 +10,7 @@ import {
   releaseWithFormat3,
   releaseWithFormat5,
   releaseWithFormat6,
+  releaseWithHeldSnapshots,
   releaseWithSkips,
 } from '../system/releases/released.js';
 import { Chain, untilHas } from './chain.js';
@@ -168,6 +169,7 @@ export function runArchiveStories(database: Database): void {
     ['0.3.0', releaseWithSkips],
     ['0.4.0', releaseWithFormat5],
     ['0.5.0', releaseWithFormat6],
+    ['0.6.0', releaseWithHeldSnapshots],
   ])('a hub of %s keeps its rows, and can archive them', async (_, release) => {
     const [url, program] = [await database.create(), release()];
     const old = (...words: string[]) => execa(process.execPath, [program, 'hub', ...words, '--engine', url]);

@@ -9,6 +9,7 @@ import {
   releaseWithFormat5,
   releaseWithFormat6,
   releaseWithGroups,
+  releaseWithHeldSnapshots,
   releaseWithSkips,
 } from '../../system/releases/released.js';
 import { IDS, Site } from '../../system/runbooks/site.js';
@@ -24,6 +25,7 @@ test.each([
   ['0.3.0', releaseWithSkips],
   ['0.4.0', releaseWithFormat5],
   ['0.5.0', releaseWithFormat6],
+  ['0.6.0', releaseWithHeldSnapshots],
 ])(
   'a group of %s keeps its keys and nodes, and accepts writes, while its members are upgraded one by one',
   async (_, release) => {
@@ -64,6 +66,7 @@ test.each([
   ['0.3.0', releaseWithSkips],
   ['0.4.0', releaseWithFormat5],
   ['0.5.0', releaseWithFormat6],
+  ['0.6.0', releaseWithHeldSnapshots],
 ])(
   'a database of %s keeps its rows, and accepts statements, while its members are upgraded one by one',
   async (_, release) => {

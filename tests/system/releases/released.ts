@@ -41,6 +41,11 @@ export function releaseWithFormat6(bundle = 'main.cjs'): string {
   return unpacked('c1a6ee94', 'barista', `dist/src/bin/${bundle}`);
 }
 
+/** Release 0.6.0 (8a5f8edc), the last that held a snapshot in memory, or merged its pages as they arrived. */
+export function releaseWithHeldSnapshots(): string {
+  return unpacked('8a5f8edc');
+}
+
 /** `barista/device` of release 63b92299: its `library.ts` for a platform, bundled by esbuild. 77bfd423 has only `node`. */
 export function releasedDeviceLibrary(platform: 'node' | 'browser', commit = '63b92299'): string {
   return unpacked(commit, 'device-library', `${platform}.mjs`);

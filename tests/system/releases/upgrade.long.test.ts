@@ -1,5 +1,7 @@
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createConnection, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -19,6 +21,7 @@ import {
   releaseWithFormat5,
   releaseWithFormat6,
   releaseWithGroups,
+  releaseWithHeldSnapshots,
   releaseWithSkips,
 } from './released.js';
 
@@ -88,6 +91,7 @@ test.each([
   ['release 0.3.0', releaseWithSkips],
   ['release 0.4.0', releaseWithFormat5],
   ['release 0.5.0', releaseWithFormat6],
+  ['release 0.6.0', releaseWithHeldSnapshots],
   ['this version', () => CLI],
 ])('from %s loses nothing, and no client notices', async (_, programOf) => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-upgrade-'));
@@ -150,6 +154,101 @@ test.each([
       expect(store.get(`count/${name}`)).toBe(`${written.filter((key) => key.startsWith(name)).length}`);
     }
   }
+});
+
+/** A link to a replica that is cut, and stays so, once that has sent `bytesLeft` bytes. */
+async function meteredLink({ id, port }) {
+  const link = { id, port: 0, bytesLeft: Number.POSITIVE_INFINITY };
+  const relay = createServer((near) => {
+    if (link.bytesLeft <= 0) return void near.destroy();
+    const far = createConnection(port, '127.0.0.1');
+    near.on('error', () => undefined).on('close', () => far.destroy());
+    far.on('error', () => undefined).on('close', () => near.end());
+    near.pipe(far);
+    far.on('data', (bytes) => {
+      link.bytesLeft -= bytes.length;
+      if (link.bytesLeft > 0) near.write(bytes);
+      else far.destroy();
+    });
+  });
+  onTestFinished(() => void relay.close());
+  await once(relay.listen(0, '127.0.0.1'), 'listening');
+  link.port = relay.address().port;
+  return link;
+}
+
+// That release holds a snapshot in memory. After two restarts have discarded one, it merges the pages as they arrive.
+test.each([
+  { what: 'a log', isSnapshot: false, visits: 1, sender: '0.6.0' },
+  { what: 'a log', isSnapshot: false, visits: 1, sender: 'this version' },
+  { what: 'a held snapshot', isSnapshot: true, visits: 1, sender: 'this version' },
+  { what: 'a merged snapshot', isSnapshot: true, visits: 3, sender: '0.6.0' },
+  { what: 'a merged snapshot', isSnapshot: true, visits: 3, sender: 'this version' },
+])('$what that release 0.6.0 left unfinished is completed from $sender', async ({ isSnapshot, visits, sender }) => {
+  const folder = mkdtempSync(join(tmpdir(), 'barista-upgrade-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const released = releaseWithHeldSnapshots();
+  const options = ['--retry-window', '1s', '--anti-entropy', '300ms', '--horizon', isSnapshot ? '2s' : '1h'];
+  const run = async (replica, ...words) => (await runHere([...words, '--timeout', '20s', '--at', at(replica)])).out;
+  const stop = async ({ server }) => {
+    server.kill('SIGTERM');
+    expect((await server).exitCode).toBe(0);
+  };
+  const restart = async (program, replica) => {
+    await stop(replica);
+    return start(
+      program,
+      replica.id,
+      replica.port,
+      replica.dataDir,
+      replica.id === 'van' ? [peerOf(link)] : [],
+      options,
+    );
+  };
+  const eventually = (read) => expect.poll(read, { timeout: PATIENCE_MS, interval: 200 });
+
+  let office = await start(released, 'office', 0, join(folder, 'office'), [], options);
+  const link = await meteredLink(office);
+  let van = await start(released, 'van', 0, join(folder, 'van'), [peerOf(link)], options);
+  await run(office, 'put', 'gone', 'soon');
+  await eventually(() => run(van, 'store')).toBe('gone:soon\n');
+  await stop(van);
+
+  // The photos take 8 MB, and lie between the two parts of the batch.
+  const client = await connect({ endpoints: [at(office)] });
+  onTestFinished(() => client.close());
+  const session = client.session();
+  await session.put('first', 'yes');
+  await session.increment('count', 2);
+  await session.delete('gone');
+  const { part } = session.collection('');
+  await session.batch([part.put('order', 'tea'), part.put('stock', '9')]);
+  const photos = Array.from({ length: 200 }, (_, i) => [`photo/${100 + i}`, randomBytes(30_000).toString('base64')]);
+  for (const [key, value] of photos) await session.put(key, value);
+  if (isSnapshot) await eventually(() => run(office, 'compact')).toMatch(/^writes \d+ 0$/m);
+
+  for (let visit = 0; visit < visits; visit++) {
+    await stop(van);
+    link.bytesLeft = 4_000_000;
+    van = await restart(released, van);
+    await eventually(() => link.bytesLeft).toBeLessThanOrEqual(0);
+  }
+  await run(van, 'increment', 'count', '5');
+  await eventually(() => run(van, 'get', 'first')).toBe(visits === 3 ? 'yes\n' : '');
+
+  van = await restart(CLI, van);
+  for (const key of ['order', 'photo/299', 'stock']) expect(await run(van, 'get', key)).toBe('');
+  await run(van, 'increment', 'count', '10');
+  if (sender === 'this version') office = await restart(CLI, office);
+  link.bytesLeft = Number.POSITIVE_INFINITY;
+
+  const expected = ['count:17', 'first:yes', 'order:tea', ...photos.map((it) => it.join(':')), 'stock:9', ''];
+  for (const replica of [van, office]) {
+    await eventually(() => run(replica, 'get', 'count')).toBe('17\n');
+    await eventually(() => run(replica, 'get', 'photo/299')).not.toBe('');
+  }
+  expect(await run(van, 'verify', '--patience', '60s')).toMatch(/^equal up to /m);
+  for (const replica of [van, office]) expect((await run(replica, 'store')).split('\n')).toEqual(expected);
 });
 
 test('what release 63b92299 compacted opens whole, and merges with the writes of a replica that was away', async () => {

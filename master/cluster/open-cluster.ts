@@ -24,6 +24,8 @@ export async function openCluster(
   const terms = { protocol: PROTOCOL_VERSION, cluster: 'simulated', tieBreak, clock, retryWindowMs, ...kept };
   const settings = {
     ...DEFAULT_SETTINGS,
+    // As in the processes that a master starts.
+    leavesCopies: false,
     antiEntropyMs,
     updateNotices,
     compactMs: antiEntropyMs === null ? null : COMPACT_PERIOD_MS,

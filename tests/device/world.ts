@@ -182,7 +182,7 @@ class Server {
       retryWindowMs: 10 * MINUTE,
       ...own,
     };
-    const config = { terms, machine: kvMachine, storage, limits: { aloneWritesMax: 1_000, ...limits }, ...core };
+    const config = { terms, machine: kvMachine, storage, limits, ...core };
     Object.assign(this, { id, storage, incarnation, clock });
     this.driver = new Driver({
       openReplica: () => new Replica({ ...config, origin: originOf(id, this.incarnation), life: Date.now() }),

@@ -63,7 +63,7 @@ export const DEFAULT_SETTINGS: DriverSettings = {
   watchesMax: 4_096,
   waitMsMax: 30_000,
   askedMax: 16,
-  leavesCopies: false,
+  leavesCopies: true,
   heldAnswersMax: 65_536,
   heldBytesMax: 64 * 1024 * 1024,
   blockingAnswersMax: Number.POSITIVE_INFINITY,

@@ -112,7 +112,7 @@ export class World {
     const isLasting = plan.progressFromMs !== undefined;
     // Progress is promised for the settings of a server.
     const tuning = isLasting ? { heartbeatMs: HEARTBEAT_MS } : isSlow ? {} : small;
-    this.settings = { ...DEFAULT_SETTINGS, antiEntropyMs, compactMs, leavesCopies: true, ...tuning };
+    this.settings = { ...DEFAULT_SETTINGS, antiEntropyMs, compactMs, ...tuning };
     const machines = (): readonly SimMachine[] => [...this.machines.values()];
     const { recorder, network, scheduler } = this;
     // The stories of the progress check have no wrong clocks, and no values that expire.

@@ -11,6 +11,7 @@ import type { PullBatch } from '../../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { bundleEnd, bundleHead, bundlePart, encoded } from '../../../src/rpc/kv/bundle-codec.js';
+import { EAGER } from '../../kv/core/replicas.js';
 import { type Node, TERMS, World } from '../../kv/driver/world.js';
 import { good, made, now, opened } from './memory.js';
 
@@ -248,6 +249,7 @@ describe('a bundle', () => {
 
   test('transfers the snapshot, and the log after it', () => {
     const world = new World();
+    world.limits = EAGER;
     const terms = { ...TERMS, retryWindowMs: 0 };
     const [a, b] = [world.start('a', {}, terms), world.start('b', {}, terms)];
     for (let i = 0; i < 50; i++) world.put(a, `k${i}`);
@@ -264,6 +266,7 @@ describe('a bundle', () => {
 
   test('includes the whole log after the snapshot if it includes any of the snapshot', () => {
     const world = new World();
+    world.limits = EAGER;
     const terms = { ...TERMS, retryWindowMs: 0 };
     const [a, b] = [world.start('a', {}, terms), world.start('b', {}, terms)];
     world.put(a, 'k');

@@ -7,7 +7,7 @@ import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
-import { copyOf } from '../../kv/core/replicas.js';
+import { copyOf, EAGER } from '../../kv/core/replicas.js';
 import { TERMS, World } from '../../kv/driver/world.js';
 import { good, made, opened } from './memory.js';
 
@@ -23,6 +23,7 @@ let clients = 0;
 /** A replica without a network, started at `atMs` on a disk. */
 function site(id: string, { atMs = 0, settings = {}, storage = new MemoryStorage(kvOperationCodec) } = {}) {
   const world = new World();
+  world.limits = EAGER;
   world.sleep(atMs);
   const node = world.start(id, settings, HYBRID, 60_000, storage);
   return {
@@ -92,7 +93,7 @@ describe.each([1, 2, 4_096])('with batches of %i writes', (batchWritesMax) => {
     hut.sell(10);
     const disk = copyOf(hut.storage);
     hut.sell(5);
-    const own = { leavesCopies: true, compactMs: isCompacted ? 1_000 : null };
+    const own = { compactMs: isCompacted ? 1_000 : null };
     const again = site('hut', { atMs: 5_000, storage: disk, settings: own });
     again.sell(3);
     again.sell(1, 'soup');

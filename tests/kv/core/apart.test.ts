@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
 import { Session } from '../../../src/kv/core/sessions/session.js';
 import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
-import { fold, get, type Home, homeOf, introduce, meetUp, put, remove, settle, store } from './replicas.js';
+import { EAGER, fold, get, type Home, homeOf, introduce, meetUp, put, remove, settle, store } from './replicas.js';
 
 const TERMS = { clock: 'hybrid', retryWindowMs: 1_000 } as const;
 const NOW = 1_000_000;
@@ -49,7 +49,7 @@ test.each([0, 1])(
 );
 
 test('a session that wrote at an isolated replica is served by all once that replica has synced', () => {
-  const homes = ['a', 'b', 'c'].map((id) => homeOf(id, TERMS)) as [Home, Home, Home];
+  const homes = ['a', 'b', 'c'].map((id) => homeOf(id, TERMS, EAGER)) as [Home, Home, Home];
   const played = homes.map(({ replica }) => {
     const session = new Session<KvOperation>(`at ${replica.id}` as ClientId);
     const write = (key: string, operation: KvOperation, now: number): void => {

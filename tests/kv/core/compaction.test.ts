@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import {
   clusterOf,
+  EAGER,
   exchange,
   fold,
   get,
@@ -122,7 +123,7 @@ describe('compaction', () => {
   });
 
   test('works on a lone replica, which keeps serving reads', () => {
-    const alone = replicaOf('alone', NO_WINDOW);
+    const alone = homeOf('alone', NO_WINDOW, EAGER).replica;
     alone.accept(put('x', 1, 'k', 'v'), 0);
     alone.accept(put('x', 2, 'l', 'w'), 0);
     fold(alone);
@@ -133,11 +134,11 @@ describe('compaction', () => {
   });
 
   test('persists when the replica is reopened', () => {
-    const home = homeOf('home', NO_WINDOW);
+    const home = homeOf('home', NO_WINDOW, EAGER);
     home.replica.accept(put('x', 1, 'k', 'v'), 0);
     fold(home.replica);
     const { base } = home.replica.status;
-    home.replica = openOver(home.storage, 'home', NO_WINDOW);
+    home.replica = openOver(home.storage, 'home', NO_WINDOW, EAGER);
     expect([home.replica.status.base, home.replica.status.logSize, store(home.replica)]).toEqual([base, 0, ['k=v']]);
     expect(home.replica.accept(put('x', 2, 'k', 'w'), 0)).toMatchObject({ stamp: { acceptTime: base + 1 } });
   });
@@ -212,7 +213,7 @@ describe('the retry window', () => {
   });
 
   test('answers a retry of a compacted write with its first stamp', () => {
-    const alone = replicaOf('alone', NO_WINDOW);
+    const alone = homeOf('alone', NO_WINDOW, EAGER).replica;
     const first = alone.accept(put('x', 1, 'k', 'v'), 0);
     fold(alone);
     expect(alone.accept(put('x', 1, 'k', 'v'), 0)).toEqual(first);
@@ -239,7 +240,7 @@ describe('a tombstone', () => {
   });
 
   test('is kept by a lone replica, since others may join that hold the deleted value', () => {
-    const home = homeOf('alone', NO_WINDOW);
+    const home = homeOf('alone', NO_WINDOW, EAGER);
     home.replica.accept(put('x', 1, 'k', 'v'), 0);
     const other = replicaOf('other', NO_WINDOW);
     other.accept(put('y', 1, 'k', 'older'), 0);

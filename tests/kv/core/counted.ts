@@ -41,7 +41,7 @@ export class Counted {
       terms: { ...TERMS, retryWindowMs },
       machine: { ...kvMachine, isBlind: counting(kvMachine.isBlind) },
       storage: this.storage,
-      limits: { aloneWritesMax: 0, ...core },
+      limits: core,
     });
   }
 

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
-import { fold } from './replicas.js';
+import { EAGER, fold } from './replicas.js';
 import { increment, MINUTE, Site, Sites } from './sites.js';
 
 test.each([
   ['from its log', true],
   ['on arrival', false],
 ])('replicas agree on a counter if one drops the copy of a compacted retry %s', (_when, isInLog) => {
-  const sites = new Sites();
+  const sites = new Sites(EAGER);
   const [hub, till] = sites.cluster('hub', 'till');
   const [lone, other] = [new Site(sites, 'lone'), new Site(sites, 'other')];
   // One increment reaches two replicas that do not know each other, and one of them compacts it.

@@ -4,6 +4,7 @@ import { exactReplay } from '../../../src/kv/core/bases/exact-replay.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { Session } from '../../../src/kv/core/sessions/session.js';
 import { restamp, skip } from './earlier-repairs.js';
+import { EAGER } from './replicas.js';
 import { append, DAY, DELETE, HOUR, increment, lasting, MINUTE, put, Site, Sites, YEAR } from './sites.js';
 
 /* Nothing makes corrections or skips any more, but a member that was absent still applies those of release 0.3.0. */
@@ -229,7 +230,7 @@ describe('a session that has seen a stamp which was corrected since', () => {
 
 describe('a skip', () => {
   function skipped() {
-    const sites = Sites.today();
+    const sites = Sites.today(EAGER);
     const [office] = sites.cluster('office');
     office.write('compacted', lasting('20.00', 30 * DAY));
     sites.run([office]);

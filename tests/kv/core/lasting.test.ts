@@ -6,6 +6,7 @@ import { GUARANTEES, type Guarantee, Session } from '../../../src/kv/core/sessio
 import { checkOperation, type KvOperation } from '../../../src/kv/machine/kv.js';
 import {
   clusterOf,
+  EAGER,
   exchange,
   fold,
   get,
@@ -249,7 +250,7 @@ describe('an expired value', () => {
   });
 
   test('leaves a tombstone, and not its value', () => {
-    const { storage, replica } = homeOf('a', TERMS);
+    const { storage, replica } = homeOf('a', TERMS, EAGER);
     replica.accept(write('k', putFor(1_000, 'x'.repeat(1_000))), 1_000);
     fold(replica, 1_500);
     expect(storage.base('k')?.operation.kind).toBe('put');

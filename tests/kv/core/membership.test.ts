@@ -4,6 +4,7 @@ import type { PullRequest } from '../../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import {
   conflictsOf,
+  EAGER,
   exchange,
   fold,
   get,
@@ -186,7 +187,7 @@ describe('a member that is retired', () => {
   }
 
   test('and returns to the last member, which still lacks the tail of its snapshot, blocks neither of them', () => {
-    const [one, late] = ['one', 'late'].map((id) => homeOf(id, SHORT_WINDOW)) as [Home, Home];
+    const [one, late] = ['one', 'late'].map((id) => homeOf(id, SHORT_WINDOW, EAGER)) as [Home, Home];
     one.replica.accept(put('x', 1, 'k', 'v'), NOW);
     fold(one.replica, LATER);
     late.replica.meet(one.replica.origin);
@@ -242,7 +243,7 @@ describe('a replica that wrote alone', () => {
   ] as const) {
     test(`and compacted ${what} joins a cluster that has also compacted, and nothing is lost`, () => {
       const [a, b] = foldedCluster(['a', 'b']) as [Home, Home];
-      const loner = homeOf('loner', SHORT_WINDOW);
+      const loner = homeOf('loner', SHORT_WINDOW, EAGER);
       for (let i = 1; i <= 3; i++) loner.replica.accept(put('y', i, `own${i}`, `v${i}`), NOW);
       fold(loner.replica, LATER + aheadMs);
       expect(loner.replica.status.logSize).toBe(0);
@@ -253,7 +254,7 @@ describe('a replica that wrote alone', () => {
 
     test(`and compacted ${what} joins a larger cluster, and nothing is lost`, () => {
       const cluster = foldedCluster(['x', 'y', 'z']);
-      const loner = homeOf('a', SHORT_WINDOW);
+      const loner = homeOf('a', SHORT_WINDOW, EAGER);
       loner.replica.accept(put('q', 1, 'own', 'v'), NOW);
       fold(loner.replica, LATER + aheadMs);
       meetUp([...cluster, loner], LATER);
@@ -262,7 +263,7 @@ describe('a replica that wrote alone', () => {
     });
 
     test(`and compacted ${what} than another such replica: the later write wins, and the other is listed`, () => {
-      const [x, y] = ['x', 'y'].map((id) => homeOf(id, SHORT_WINDOW)) as [Home, Home];
+      const [x, y] = ['x', 'y'].map((id) => homeOf(id, SHORT_WINDOW, EAGER)) as [Home, Home];
       for (let i = 1; i <= 3; i++) {
         x.replica.accept(put('p', i, `x${i}`, `v${i}`), NOW);
         y.replica.accept(put('q', i, `y${i}`, `v${i}`), NOW);

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import {
   clusterOf,
+  EAGER,
   exchange,
   fold,
   type Home,
@@ -27,7 +28,7 @@ test('a new replica that just wrote alone has compacted nothing, and every membe
   const [a, b] = clusterOf(['a', 'b', 'away'], TERMS) as [KvReplica, KvReplica];
   a.accept(put('x', 1, 'old', 'v'), NOW);
   tryPull(b, a, NOW);
-  const newcomer = replicaOf('new', TERMS);
+  const newcomer = homeOf('new', TERMS, EAGER).replica;
   newcomer.accept(put('y', 1, 'fresh', 'w'), LATER);
   fold(newcomer, LATER);
   expect(newcomer.status.base).toBe(0);

@@ -3,7 +3,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import type { AcceptStamp } from '../../../src/kv/core/model/write.js';
 import { Counted } from './counted.js';
-import { fold, introduce, pull, settle } from './replicas.js';
+import { EAGER, fold, introduce, pull, settle } from './replicas.js';
 import { DELETE, put } from './sites.js';
 
 const jobOf = (i: number): string => `job/${String(i).padStart(5, '0')}`;
@@ -14,7 +14,7 @@ test.each([
   ['from the end', false, true, 0],
   ['and a job that is stuck', false, false, 1],
 ])('the next job is cheap to find behind 1,000 deletes %s', (_, isCompacted, reverse, stuck) => {
-  const site = new Counted('a', { storage: { layerKeysMax: 256 } });
+  const site = new Counted('a', { core: EAGER, storage: { layerKeysMax: 256 } });
   const nth = (i: number): string => jobOf(reverse ? 2_000 - i : i);
   for (let i = 0; i < 1_100; i++) site.write(nth(i), put('v'));
   const take = (i: number): number =>

@@ -10,6 +10,7 @@ import type {
   Renewal,
   WriteRequest,
 } from '../../../src/kv/core/messages/messages.js';
+import { CORE_LIMITS } from '../../../src/kv/core/model/limits.js';
 import type { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
@@ -27,6 +28,11 @@ export const TERMS: ClusterTerms = {
 /** For who asks a replica that has heard nothing of others. */
 export const NOTHING_HEARD = { holders: [], everywhere: null };
 export const LIMITS = { writesMax: 100, bytesMax: 1_000_000 };
+/**
+ * Limits under which the log is always full. A replica then compacts although it has met no other, and compacts the
+ * operations that fit no trail. A server does so only with a long log.
+ */
+export const EAGER = { aloneWritesMax: 0 };
 
 export function replicaOf(
   id: string,
@@ -42,19 +48,19 @@ export function replicaOf(
     storage,
     maxDriftMs,
     ...(steady === undefined ? {} : { steady }),
-    limits: { aloneWritesMax: 0 },
   });
 }
 
 /** A replica over storage that outlives it. */
 export interface Home {
   readonly storage: MemoryStorage<KvOperation>;
+  readonly limits?: typeof EAGER;
   replica: KvReplica;
 }
 
-export function homeOf(id: string, terms: Partial<ClusterTerms> = {}): Home {
+export function homeOf(id: string, terms: Partial<ClusterTerms> = {}, limits?: typeof EAGER): Home {
   const storage = new MemoryStorage<KvOperation>(kvOperationCodec);
-  return { storage, replica: openOver(storage, id, terms) };
+  return { storage, limits, replica: openOver(storage, id, terms, limits) };
 }
 
 /** A backup of the storage. */
@@ -76,7 +82,7 @@ export function renew(home: Home, now = 0): void {
   const { replica, storage } = home;
   replica.leave(now);
   const incarnation = incarnationOf(replica.origin) + 1;
-  home.replica = openOver(storage, replica.id, replica.terms, { incarnation });
+  home.replica = openOver(storage, replica.id, replica.terms, { incarnation, ...home.limits });
 }
 
 /**
@@ -102,7 +108,13 @@ export function openOver(
   storage: MemoryStorage<KvOperation>,
   id: string,
   terms: Partial<ClusterTerms> = {},
-  { incarnation = 1, life = 0, machine = kvMachine, peers = [] as Iterable<string>, aloneWritesMax = 0 } = {},
+  {
+    incarnation = 1,
+    life = 0,
+    machine = kvMachine,
+    peers = [] as Iterable<string>,
+    aloneWritesMax = CORE_LIMITS.aloneWritesMax,
+  } = {},
 ): KvReplica {
   const origin = originOf(id as ReplicaId, incarnation);
   return new Replica({

@@ -214,7 +214,7 @@ export class Machine {
       peers: this.#peers,
       life: ++shop.starts,
       steady: () => shop.now,
-      limits: { aloneWritesMax: 1_000, compareKeys: 8 },
+      limits: { compareKeys: 8 },
     });
   }
 }

@@ -52,7 +52,7 @@ export class Sites {
 
   constructor(limits: Partial<CoreLimits> = {}, terms: Partial<ClusterTerms> = {}, earliestMs = 0) {
     [this.terms, this.earliestMs] = [terms, earliestMs];
-    this.limits = { aloneWritesMax: 0, ...limits };
+    this.limits = { ...limits };
   }
 
   /** Begins in 2027, and tells an unset clock as a server does. */

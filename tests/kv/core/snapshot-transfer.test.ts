@@ -5,6 +5,7 @@ import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import {
   clusterOf,
+  EAGER,
   exchange,
   fold,
   get,
@@ -84,7 +85,7 @@ describe('a replica that lacks the snapshot', () => {
   });
 
   test('gets pages of a bounded size', () => {
-    const big = replicaOf('big', NO_WINDOW);
+    const big = homeOf('big', NO_WINDOW, EAGER).replica;
     for (const [i, key] of KEYS.entries()) big.accept(put('x', i + 1, key, 'v'.repeat(1_000)), 0);
     fold(big);
     const request = late.replica.nextPull(big.id, { writesMax: 100, bytesMax: 3_500 });
@@ -225,7 +226,7 @@ describe('a replica that lacks the snapshot', () => {
 });
 
 describe('a snapshot page is refused', () => {
-  const a = replicaOf('a', NO_WINDOW);
+  const a = homeOf('a', NO_WINDOW, EAGER).replica;
   for (let i = 0; i < 6; i++) a.accept(put('x', i + 1, `k${i}`, 'v'), 0);
   fold(a);
   const late = replicaOf('late', NO_WINDOW);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { LIMITS, serve } from './replicas.js';
+import { EAGER, LIMITS, serve } from './replicas.js';
 import { DAY, HOUR, increment, lasting, MINUTE, put, Site, Sites, UNSET, YEAR } from './sites.js';
 
 /* The time of day is what the neighbours agree on, and decides which values have expired. */
@@ -176,7 +176,7 @@ describe('a write', () => {
 describe('an expired value', () => {
   /** Replicas that have compacted a voucher for 30 days. */
   function stored(...ids: string[]) {
-    const sites = Sites.today();
+    const sites = Sites.today(EAGER);
     const all = sites.cluster(...ids);
     all[0].write('voucher', lasting('20', 30 * DAY));
     sites.run(all);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { decodeWrites, encodeWrites } from '../../../src/kv/core/keys/write-codec.js';
 import { kvMachine } from '../../../src/kv/machine/kv.js';
-import { LIMITS } from './replicas.js';
+import { EAGER, LIMITS } from './replicas.js';
 import {
   append,
   DAY,
@@ -21,7 +21,7 @@ import {
 
 /** Sites whose horizon is a minute. */
 function shortSites(limits = {}) {
-  return Object.assign(new Sites(limits), { horizonMs: MINUTE });
+  return Object.assign(new Sites({ ...EAGER, ...limits }), { horizonMs: MINUTE });
 }
 
 /** The ways in which the office stops waiting for the ship, and in which the ship's writes then arrive. */

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { EAGER } from './replicas.js';
 import { append, DAY, HOUR, increment, lasting, MINUTE, put, Site, Sites, UNSET, YEAR } from './sites.js';
 
 /* No wrong clock delays a sync, and none changes a write after it was accepted. */
@@ -174,7 +175,7 @@ describe('a merge that reads an expired value under a clock that was set back', 
   const order = { kind: 'merge', procedure: 'if-there@1', value: Buffer.from('tea'), expects: null, reads: ['table'] };
 
   function booked() {
-    const sites = Sites.today({}, { history: 'whole', retryWindowMs: 10 * MINUTE });
+    const sites = Sites.today(EAGER, { history: 'whole', retryWindowMs: 10 * MINUTE });
     const [till] = sites.cluster('till');
     till.write('table', lasting('4', HOUR));
     sites.run([till], 30 * MINUTE);

@@ -9,6 +9,7 @@ import { DurableStorage } from '../../../src/kv/storage/durable.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { FaultyDirectory } from '../../../src/lab/sim/disk/faulty-directory.js';
 import { MemoryTable } from '../../../src/lab/sim/disk/memory-table.js';
+import { EAGER } from '../core/replicas.js';
 import { type Node, TERMS, World } from './world.js';
 
 const WINDOW_MS = 5_000;
@@ -234,6 +235,7 @@ for (const folded of [false, true]) {
     let a: Node;
     beforeEach(() => {
       world = new World();
+      world.limits = EAGER;
       a = world.start('a', folded ? { compactMs: 1_000 } : {}, HYBRID);
       for (let i = 0; i < COUNT; i++) world.put(a, `k${i}`);
       world.sleep(3 * WINDOW_MS);

@@ -4,6 +4,7 @@ import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { DurableStorage } from '../../../src/kv/storage/durable.js';
 import { FaultyDirectory } from '../../../src/lab/sim/disk/faulty-directory.js';
 import { MemoryTable } from '../../../src/lab/sim/disk/memory-table.js';
+import { EAGER } from '../core/replicas.js';
 import { TERMS, World } from './world.js';
 
 /* A compaction of many steps, beside the writes of clients. */
@@ -13,6 +14,7 @@ const terms = { ...TERMS, retryWindowMs: 0 };
 
 test('compaction waits for a slow checkpoint, and clients do not', () => {
   const [world, table] = [new World(), new MemoryTable()];
+  world.limits = EAGER;
   const config = { directory: new FaultyDirectory(1), table, codec: kvOperationCodec, checksum: crc32 };
   const storage = new DurableStorage({ ...config, limits: { layerKeysMax: 2_000 } });
   const till = world.start('till', {}, terms, null, storage);

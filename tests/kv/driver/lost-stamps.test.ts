@@ -6,7 +6,7 @@ import { TERMS, World } from './world.js';
 test("a replica takes a new incarnation if a peer's unfinished transfer names stamps that its disk has lost", () => {
   const world = new World();
   const terms = { ...TERMS, clock: 'hybrid' } as const;
-  const office = world.start('office', { antiEntropyMs: 1_000, leavesCopies: true }, terms);
+  const office = world.start('office', { antiEntropyMs: 1_000 }, terms);
   world.link(office, world.start('till', { antiEntropyMs: 1_000 }, terms));
   world.put(office, 'k');
   const { origin, seen } = world.status(office);

@@ -11,6 +11,7 @@ import {
   type ReadReply,
   type WriteReply,
 } from '../../../src/kv/core/messages/messages.js';
+import type { CoreLimits } from '../../../src/kv/core/model/limits.js';
 import type { FlushedStorage } from '../../../src/kv/core/ports/storage.js';
 import type { Driver } from '../../../src/kv/driver/driver.js';
 import { DEFAULT_SETTINGS, type DriverSettings } from '../../../src/kv/driver/settings.js';
@@ -42,6 +43,8 @@ export class World {
   readonly network: ReplicaNetwork;
   /** The replicas' log lines, as `id: message`. */
   readonly said: string[] = [];
+  /** The limits of the replicas that start from now on, where they differ from a server's. */
+  limits: Partial<CoreLimits> = {};
   readonly #calls = new Map<string, number>();
   #clientTime = 0;
 
@@ -80,7 +83,7 @@ export class World {
       terms,
       settings: { ...DEFAULT_SETTINGS, ...settings },
       maxDriftMs: maxDriftMs === 'default' ? undefined : maxDriftMs,
-      limits: { aloneWritesMax: 0 },
+      limits: this.limits,
       storage,
       log: { info: say, warn: say },
     });

@@ -11,6 +11,7 @@ import { restoreData } from '../../../src/server/backup/restore.js';
 import { sourceOf } from '../../client/bundle/bare-replica.js';
 import { made } from '../../client/bundle/memory.js';
 import { skip } from '../core/earlier-repairs.js';
+import { EAGER } from '../core/replicas.js';
 import { DAY, HOUR, increment, lasting, MINUTE, put, Site, Sites, setAdd, setRemove, YEAR } from '../core/sites.js';
 
 /* What a replica knows of reverted disks, late writes, interrupted syncs and wrong clocks outlasts its process. */
@@ -24,7 +25,7 @@ let data: DataDirectory<unknown>;
 
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'barista-state-'));
-  sites = new Sites({}, { protocol: PROTOCOL_VERSION });
+  sites = new Sites(EAGER, { protocol: PROTOCOL_VERSION });
   // A restore reads the system clock.
   sites.now = Date.now();
 });

@@ -75,7 +75,7 @@ export class Shop {
         {
           ...{ id: id as ReplicaId, seed: random.below(1e9), random: seededRandom(random.below(1e9)), terms, checksum },
           ...{ network: this.#network, stateMachine: kvMachine, expiries: null, limits: { core, storage: {} } },
-          settings: { ...DEFAULT_SETTINGS, antiEntropyMs: 1_500, compactMs: 1_500, leavesCopies: true },
+          settings: { ...DEFAULT_SETTINGS, antiEntropyMs: 1_500, compactMs: 1_500 },
           ...{ witness: { recorder, nameOf: null }, lies: new WeakMap(), keepsLinks: false, peers: () => [] },
           links: () => others(id).map((other) => this.#network.host(other)),
           ...{ group: null, makeDatabases: null, mayLoseGroup: () => true },

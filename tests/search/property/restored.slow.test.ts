@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { incarnationOf } from '../../../src/base/ids.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { copyOf, fold, homeOf, LIMITS, openOver, put, remove, store, tryPull } from '../../kv/core/replicas.js';
+import { copyOf, EAGER, fold, homeOf, LIMITS, openOver, put, remove, store, tryPull } from '../../kv/core/replicas.js';
 import { searchLength } from '../../support/length.js';
 
 const HISTORIES = searchLength('BARISTA_RESTORED', 15, 2_000);
@@ -18,13 +18,13 @@ function playRestored(seed: number): string | null {
   const random = seededRandom(seed);
   const pick = (from) => from[random.below(from.length)];
   const ids = random.below(3) === 0 ? ['a', 'b', 'c'] : ['a', 'b'];
-  const homes = ids.map((id) => ({ ...homeOf(id, TERMS), aside: [], backups: [], latest: 1 }));
+  const homes = ids.map((id) => ({ ...homeOf(id, TERMS, EAGER), aside: [], backups: [], latest: 1 }));
   let now = 1_000;
   let clientTime = 0;
 
   const open = (home, storage, incarnation) => {
     home.storage = storage;
-    home.replica = openOver(storage, home.replica.id, TERMS, { incarnation });
+    home.replica = openOver(storage, home.replica.id, TERMS, { incarnation, ...EAGER });
     home.latest = Math.max(home.latest, incarnation);
   };
   const goOnWith = (home, storage, incarnation) => {

@@ -100,6 +100,9 @@ describe('a snapshot', () => {
     sites.run([office], (3 * DAY) / 4);
     pass([depot]);
     expect(visit(van, office, 2)).toEqual(['k00', 'k01']);
+    // The depot's first reply shows what it lacks, so its next page begins a snapshot of its own.
+    visit(van, depot, 2);
+    expect(visit(van, depot, 2)).toEqual(['a', 'k00']);
     van.pull(depot);
     expect(van.get('a')).toBe('first');
     van.pull(office);

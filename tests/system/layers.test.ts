@@ -49,7 +49,6 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'lab/check',
     'attachments',
     'device/attachments/core',
-    'hub',
     'device/core',
     'device/protocol',
     'device/service',
@@ -132,13 +131,12 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** The layers of the store's core, from the lowest up. A file belongs to the layer with the longest matching path. */
+/** The folders of the store's core, from the lowest layer up. */
 const CORE_LAYERS = [
   'model/',
   'time/',
   'messages/',
   'ports/',
-  'editions/resubmitted.ts',
   'keys/',
   'bases/',
   'conflicts/',
@@ -166,7 +164,7 @@ const ADAPTERS = /\/node\/|^src\/lab\/sim\/sqlite\/simulated-/;
 
 const PROMISES = /\bawait\b|\basync\b/;
 /** The hub's simulator runs the real uplink, which uses promises. It settles all of them between two events. */
-const DRAINED = /^src\/lab\/hub\//;
+const DRAINED = /^tests\/lab\/hub\//;
 
 const BANNED: readonly (readonly [RegExp, string])[] = [
   [/\bDate\b/, 'take the time as an input, or the Clock port'],
@@ -187,7 +185,7 @@ const NOT_IN_YARN: readonly (readonly [RegExp, string])[] = [
   [/\b(?:writeFile|appendFile)\b.* from 'node:fs\/promises'/, 'take createWriteStream: these accept no stream'],
 ];
 
-const sources = ['src', 'master'].flatMap((top) =>
+const sourcesIn = (top) =>
   readdirSync(join(ROOT, top), { recursive: true, encoding: 'utf8' })
     .filter((name) => /\.tsx?$/.test(name))
     .map((name) => {
@@ -197,8 +195,10 @@ const sources = ['src', 'master'].flatMap((top) =>
         relative(ROOT, resolve(ROOT, dirname(path), `${target}.ts${x}`)),
       );
       return { path, text, imports };
-    }),
-);
+    });
+
+const sources = ['src', 'master'].flatMap(sourcesIn);
+const hubSimulator = sourcesIn('tests/lab/hub').filter(({ path }) => !path.endsWith('.test.ts'));
 
 function moduleOf(path) {
   return Object.keys(ALLOWED)
@@ -207,8 +207,7 @@ function moduleOf(path) {
 }
 
 function layerOf(path) {
-  const [layer] = CORE_LAYERS.filter((it) => path.startsWith(it)).sort((a, b) => b.length - a.length);
-  return CORE_LAYERS.indexOf(layer);
+  return CORE_LAYERS.indexOf(`${dirname(path)}/`);
 }
 
 function withoutComments(text) {
@@ -244,7 +243,7 @@ describe('the source tree', () => {
     expect(wrong).toEqual([]);
   });
 
-  test("a folder of the store's core imports only from lower layers", () => {
+  test("a folder of the store's core imports only from lower ones, so no two import each other", () => {
     const core = sources.filter(({ path }) => path.startsWith('src/kv/core/'));
     expect(core.filter(({ path }) => layerOf(path) < 0).map(({ path }) => path)).toEqual([]);
     const wrong = core.flatMap(({ path, imports }) =>
@@ -320,6 +319,7 @@ describe('the source tree', () => {
   test('deterministic modules take time, randomness and I/O as inputs', () => {
     const wrong = sources
       .filter(({ path }) => DETERMINISTIC.test(path) && !ADAPTERS.test(path))
+      .concat(hubSimulator)
       .flatMap(({ path, text }) =>
         BANNED.filter(
           ([banned]) => !(banned === PROMISES && DRAINED.test(path)) && banned.test(withoutComments(text)),

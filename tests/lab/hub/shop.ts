@@ -1,16 +1,16 @@
-import { bytesOf } from '../../base/byte-codec.js';
-import type { ClientId, ReplicaId } from '../../base/ids.js';
-import { pickOf, type Random, seededRandom } from '../../base/random.js';
-import { readStatus } from '../../hub/status.js';
-import { type BatchPart, PROTOCOL_VERSION } from '../../kv/core/messages/messages.js';
-import { DEFAULT_SETTINGS } from '../../kv/driver/settings.js';
-import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
-import { Network } from '../sim/network.js';
-import { wallClockAt } from '../sim/process.js';
-import { Recorder } from '../sim/recorder.js';
-import { REPLICA_CALLS, type ReplicaNetwork } from '../sim/replica-calls.js';
-import { Scheduler } from '../sim/scheduler.js';
-import { SimMachine } from '../sim/sim-machine.js';
+import { bytesOf } from '../../../src/base/byte-codec.js';
+import type { ClientId, ReplicaId } from '../../../src/base/ids.js';
+import { pickOf, type Random, seededRandom } from '../../../src/base/random.js';
+import { readStatus } from '../../../src/hub/status.js';
+import { type BatchPart, PROTOCOL_VERSION } from '../../../src/kv/core/messages/messages.js';
+import { DEFAULT_SETTINGS } from '../../../src/kv/driver/settings.js';
+import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
+import { Network } from '../../../src/lab/sim/network.js';
+import { wallClockAt } from '../../../src/lab/sim/process.js';
+import { Recorder } from '../../../src/lab/sim/recorder.js';
+import { REPLICA_CALLS, type ReplicaNetwork } from '../../../src/lab/sim/replica-calls.js';
+import { Scheduler } from '../../../src/lab/sim/scheduler.js';
+import { SimMachine } from '../../../src/lab/sim/sim-machine.js';
 import { ITEM_KINDS, type ItemKind, itemOf, partOf } from './items.js';
 import { Judge } from './judge.js';
 import { type EngineData, ModelEngine, SITE } from './model-engine.js';
@@ -75,7 +75,7 @@ export class Shop {
         {
           ...{ id: id as ReplicaId, seed: random.below(1e9), random: seededRandom(random.below(1e9)), terms, checksum },
           ...{ network: this.#network, stateMachine: kvMachine, expiries: null, limits: { core, storage: {} } },
-          settings: { ...DEFAULT_SETTINGS, antiEntropyMs: 1_500, compactMs: 1_500, leavesCopies: true },
+          settings: { ...DEFAULT_SETTINGS, antiEntropyMs: 1_500, compactMs: 1_500 },
           ...{ witness: { recorder, nameOf: null }, lies: new WeakMap(), keepsLinks: false, peers: () => [] },
           links: () => others(id).map((other) => this.#network.host(other)),
           ...{ group: null, makeDatabases: null, mayLoseGroup: () => true },

@@ -347,6 +347,11 @@ export class AdaptiveTimeout {
     this.#isSending = true;
   }
 
+  /** Records that a batch of a push has arrived. Calls queue behind those batches as they do behind one large request. */
+  pushed(now: number): void {
+    this.#movedAt = now;
+  }
+
   /** Records that no large request is in flight any more. */
   sent(): void {
     this.#isSending = false;

@@ -261,6 +261,8 @@ function lengthOf(text: string): number {
 export class BinaryWriter {
   /** True if the next messages should be compressed where worthwhile. */
   deflates = false;
+  /** False if the replies to the next requests should not be compressed. */
+  asksForDeflate = true;
   /** Collects the tables for the trailer of the current message; null if the message must have none. */
   tables: OriginTable[] | null = null;
   readonly #frameBytesMax: number;

@@ -5,7 +5,9 @@ import { type Done, fail, type Outcome, succeed } from '../base/outcome.js';
 import { RingMap } from '../base/ring-map.js';
 import type { Identity } from '../kv/core/messages/admin.js';
 import { Caller } from '../kv/core/messages/calls.js';
+import type { PullRequest } from '../kv/core/messages/messages.js';
 import type { KvOperation } from '../kv/machine/kv.js';
+import { type CompressReplies, compressesFor } from '../net/compression.js';
 import { type DialOptions, dial } from '../net/dial.js';
 import { FieldError, malformed } from '../net/field-error.js';
 import { AdaptiveTimeout, FrameSplitter, Outbound } from '../net/frames.js';
@@ -44,6 +46,8 @@ export interface ReplicaConnectionOptions {
   readonly frameBytesMax?: number;
   readonly callsInFlightMax?: number;
   readonly stallMsMax?: number;
+  /** When to compress the batches of a push or a bundle. */
+  readonly compressImports?: CompressReplies;
 }
 
 /**
@@ -59,6 +63,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   readonly #frameBytesMax: number;
   readonly #callsInFlightMax: number;
   readonly #stallMsMax: number;
+  readonly #compressImports: CompressReplies | undefined;
   readonly #header = new MessageHeader();
   readonly #pending: PendingCalls;
   #socket: ClientSocket | null = null;
@@ -88,6 +93,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     this.#frameBytesMax = frameBytesMax ?? FRAME_BYTES_MAX;
     this.#callsInFlightMax = callsInFlightMax ?? CALLS_IN_FLIGHT_MAX;
     this.#stallMsMax = stallMsMax ?? STALL_MS_MAX;
+    this.#compressImports = options.compressImports;
     this.#timeout = new AdaptiveTimeout(performance.now(), this.#stallMsMax);
     this.#pending = new PendingCalls(
       (call) => this.#timeout.deadlineOf(call, this.#large.bytes, this.#reportsProgress),
@@ -142,6 +148,9 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     const { writer } = outbound;
     const sequenceId = this.#nextSequenceId();
     const before = writer.length;
+    // Every release reads compressed batches.
+    writer.deflates = method.name === 'importBatch' && compressesFor(socket.remoteAddress, this.#compressImports);
+    writer.asksForDeflate = !socket.isNear || method.name !== 'pull' || continuesTransfer(request as PullRequest);
     try {
       writer.begin(outbound.isQuick ? method.quickCallHead : method.callHead, sequenceId);
       if (method.usesDeltas) socket.deltas.write(writer, method.arguments, request);
@@ -267,11 +276,12 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   /** Updates the connection's round-trip time, and whether the server reports progress. */
   #learn(call: PendingCall): void {
     this.#reportsProgress = (this.#header.flags & REPORTS_PROGRESS) !== 0;
+    if (call.method.name === 'importBatch') this.#timeout.pushed(performance.now());
     if (call.bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(-1, -call.bytes);
     else if (!call.isLongPoll) {
       const now = performance.now();
       this.#timeout.answered(now, call.sentAt, call.isAlone);
-      if (now - call.sentAt <= QUICK_REPLY_MS_MAX) this.#socket?.outbound.speedUp();
+      if (now - call.sentAt <= QUICK_REPLY_MS_MAX) this.#socket?.noteQuickReply();
     }
   }
 
@@ -316,6 +326,11 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   }
 }
 
+/** A near link may still be thin. If it is the limit, a backlog forms, and pulls have several batches. */
+function continuesTransfer({ resume, store, ahead }: PullRequest): boolean {
+  return resume !== null || store !== null || ahead === true;
+}
+
 /** True for an exception after which the replica has lost the message boundaries. */
 function isFinal({ code }: BaristaError): boolean {
   return code === 'ERR_PROTOCOL' || code === 'ERR_FRAME_TOO_LARGE' || code === 'ERR_TLS';
@@ -345,6 +360,8 @@ class ClientSocket {
   readonly #reader = new BinaryReader();
   readonly outbound: Outbound;
   readonly deltas = new Deltas('client');
+  /** True once a reply has come as quickly as on a local network. */
+  isNear = false;
   readonly #cancelDial: () => void;
   /** The socket; null until it is connected. */
   #socket: Socket | null = null;
@@ -393,6 +410,15 @@ class ClientSocket {
     socket.on('close', () => this.#lose(this.#lost(cause)));
     this.#events.onConnected();
     this.outbound.connected(socket);
+  }
+
+  noteQuickReply(): void {
+    this.isNear = true;
+    this.outbound.speedUp();
+  }
+
+  get remoteAddress(): string | undefined {
+    return this.#socket?.remoteAddress;
   }
 
   get isConnected(): boolean {

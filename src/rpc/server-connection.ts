@@ -7,7 +7,7 @@ import type { Principal } from '../base/principal.js';
 import { type GroupService, isGroupCall } from '../group/host/calls.js';
 import { type Answering, type AuthenticateReply, answerCall } from '../kv/core/messages/calls.js';
 import type { KvOperation } from '../kv/machine/kv.js';
-import { type CompressReplies, isLoopback } from '../net/compression.js';
+import { type CompressReplies, compressesFor } from '../net/compression.js';
 import type { ConnectionTable, TableEntry } from '../net/connection-table.js';
 import { FieldError, malformed } from '../net/field-error.js';
 import { FrameSplitter, Outbound, StallTimer, UnframedError } from '../net/frames.js';
@@ -130,9 +130,7 @@ export class ServerConnection implements Replier, TableEntry {
     this.#settings = settings;
     this.#splitter = new FrameSplitter(settings.frameBytesMax);
     this.#outbound = new Outbound(socket, new BinaryWriter(settings.frameBytesMax));
-    const { compressReplies } = settings;
-    this.#compresses =
-      compressReplies === 'always' || (compressReplies === 'unless-loopback' && !isLoopback(socket.remoteAddress));
+    this.#compresses = compressesFor(socket.remoteAddress, settings.compressReplies);
     this.#stall = new StallTimer(settings.stallMsMax, {
       isArriving: (bytes) => {
         settings.onArriving();

@@ -1,10 +1,11 @@
 import { inflateRawSync } from 'node:zlib';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type ClientId, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { succeed } from '../../src/base/outcome.js';
 import type { PullRequest } from '../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import { type CompressReplies, isLoopback } from '../../src/net/compression.js';
+import { ReplicaConnection } from '../../src/rpc/client.js';
 import '../rpc/equality.js';
 import { memoryService, ORIGIN, STANDING, TERMS } from '../rpc/memory-service.js';
 import { unpack } from '../rpc/packed.js';
@@ -119,4 +120,50 @@ test.each([
   [undefined, false],
 ])('%s is loopback: %s', (address, expected) => {
   expect(isLoopback(address)).toBe(expected);
+});
+
+describe('our own client', () => {
+  const seen = new VersionVector();
+  const asker = { terms: TERMS, from: originOf('r2', 1), to: 'r1', clock: 2, life: 1, outside: false, report: false };
+  const first = { ...asker, seen, resume: null, store: null, writesMax: 10, bytesMax: 1000 };
+  const next = { ...first, resume: { received: seen, target: seen } };
+  const valueBytes = 2 * writes.length * value.length;
+
+  test.each([
+    ['a distant link', 20, first, true],
+    ['a near link', 1, first, false],
+    ['a near link with a backlog', 1, next, true],
+  ])('asks for compression where the link may be the limit: %s', async (_, roundTripMs, request, isCompressed) => {
+    let now = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
+    onTestFinished(() => clock.mockRestore());
+    const replica = connectTo((await startServer({ service, compressReplies: 'always' })).address);
+    const bytesOfPull = async () => {
+      const before = replica.traffic.received;
+      const pulling = reply((ms, done) => replica.pull(request, ms, done));
+      now += roundTripMs;
+      await pulling;
+      return replica.traffic.received - before;
+    };
+    await bytesOfPull();
+    expect((await bytesOfPull()) < valueBytes).toBe(isCompressed);
+  });
+
+  test.each([
+    ['always', true],
+    [undefined, false],
+  ])('compresses a pushed batch, but not over loopback: %s', async (compressImports, isCompressed) => {
+    const keys = [];
+    const importBatch = ({ number, batch: pushed }, done) => {
+      keys.push(...pushed.value.writes.map(({ key }) => key));
+      done(succeed({ number, request: null }));
+    };
+    const { address } = await startServer({ service: memoryService({ importBatch }) });
+    const replica = new ReplicaConnection({ address, compressImports });
+    onTestFinished(() => replica.close());
+    await reply((ms, done) => replica.status(ms, done));
+    await reply((ms, done) => replica.importBatch({ number: 1, batch: succeed(batch) }, ms, done));
+    expect(keys).toEqual(writes.map(({ key }) => key));
+    expect(replica.traffic.sent < valueBytes).toBe(isCompressed);
+  });
 });

@@ -83,11 +83,12 @@ export const storeCursor: Codec<SnapshotCursor> = structOf<SnapshotCursor>('Stor
   .build((time, after) => ({ time, after }));
 
 /**
- * Says that the requester accepts compressed data, as all our clients do. It is not part of the core's messages: the
+ * Says that the requester accepts compressed data, as our clients do where it pays. It is not part of the core's messages: the
  * reader records it for the reply.
  */
 export const inflates: Codec<boolean> = {
   ...bool,
+  write: (writer) => bool.write(writer, writer.asksForDeflate),
   read: (reader) => {
     reader.senderInflates = reader.bool();
     return reader.senderInflates;

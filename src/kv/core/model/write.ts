@@ -94,7 +94,7 @@ export interface Write<Op> extends AcceptStamp {
 
   // Only in writes of earlier releases.
 
-  /** Set if the operation was accepted a second time, and takes effect at this stamp (editions/resubmitted.ts). */
+  /** Set if the operation was accepted a second time, and takes effect at this stamp (resubmitted.ts). */
   readonly resubmitted?: true;
 }
 

@@ -291,6 +291,8 @@ const DECAY = 0.9;
 export interface Waiting {
   readonly sentAt: number;
   readonly timeoutMs: number;
+  /** True for a call of a link, which has no other replica to turn to. */
+  readonly isOfLink?: boolean;
 }
 
 /**
@@ -367,9 +369,9 @@ export class AdaptiveTimeout {
   }
 
   /** The current deadline of a call. `large` is the total size of the large requests in flight. */
-  deadlineOf({ sentAt, timeoutMs }: Waiting, large: number, reportsProgress: boolean): number {
+  deadlineOf({ sentAt, timeoutMs, isOfLink = false }: Waiting, large: number, reportsProgress: boolean): number {
     const from = this.#idleFrom(sentAt);
-    const silenceMs = this.#idleLimitMs(timeoutMs);
+    const silenceMs = this.#idleLimitMs(timeoutMs, isOfLink);
     if (large === 0) return from + silenceMs;
     if (reportsProgress) return from + Math.max(silenceMs, 2 * PROGRESS_INTERVAL_MS);
     return from + silenceMs + Math.min(large / SLOWEST_BYTES_PER_MS, UPLOAD_MS_MAX);
@@ -381,11 +383,13 @@ export class AdaptiveTimeout {
     return Math.max(sentAt, this.#movedAt + (isMoving ? 0 : this.#pauseMs));
   }
 
-  #idleLimitMs(timeoutMs: number): number {
+  #idleLimitMs(timeoutMs: number, isOfLink: boolean): number {
     if (this.#isReceiving || this.#isSending) return MARGIN * timeoutMs + this.#nextPauseMs();
-    // The round-trip time is unknown before the first reply.
-    if (this.#roundTripMs === null) return Math.min(MARGIN * timeoutMs, timeoutMs + ROUND_TRIP_MS_MAX);
-    return Math.max(timeoutMs, MARGIN * this.#roundTripMs);
+    if (this.#roundTripMs !== null) return Math.max(timeoutMs, MARGIN * this.#roundTripMs);
+    // The round-trip time is unknown before the first reply. A tunnel or proxy accepts a connection at once, and then needs
+    // a round trip to open its own.
+    const roundTrips = isOfLink && Number.isFinite(this.#movedAt) ? 2 : 1;
+    return Math.min(roundTrips * MARGIN * timeoutMs, timeoutMs + roundTrips * ROUND_TRIP_MS_MAX);
   }
 
   #nextPauseMs(): number {

@@ -169,7 +169,8 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     const isAlone = this.#pending.size === this.#pending.held;
     const sentAt = performance.now();
     const deadline = sentAt + timeoutMs;
-    this.#pending.add(sequenceId, { method, done, timeoutMs, isLongPoll, isAlone, bytes, sentAt, deadline });
+    const isOfLink = method.name === 'pull' || method.name === 'news';
+    this.#pending.add(sequenceId, { method, done, timeoutMs, isOfLink, isLongPoll, isAlone, bytes, sentAt, deadline });
     socket.flushSoon();
     return null;
   }
@@ -493,6 +494,8 @@ interface PendingCall {
   readonly isLongPoll: boolean;
   /** True if only long polls were in flight when it was sent. */
   readonly isAlone: boolean;
+  /** See `Waiting`. */
+  readonly isOfLink: boolean;
   readonly bytes: number;
   readonly sentAt: number;
   /** When to check whether the call has timed out. */

@@ -28,6 +28,20 @@ describe('a call that receives nothing', () => {
     expect(new AdaptiveTimeout(0).deadlineOf({ sentAt: 0, timeoutMs: 60_000 }, 0, false)).toBeLessThan(70_000);
   });
 
+  test('waits for two of the longest round trips on a link whose connection a tunnel may have accepted', () => {
+    const patience = new AdaptiveTimeout(0);
+    const call = { sentAt: 0, timeoutMs: T, isOfLink: true };
+    expect(patience.deadlineOf(call, 0, false)).toBe(6_000);
+    patience.connected(0);
+    expect(patience.deadlineOf(call, 0, false)).toBe(T + 2 * 5_000);
+  });
+
+  test('waits behind the batches of a push, for as long as they arrive', () => {
+    const patience = known(10);
+    patience.pushed(2_500);
+    expect(waits(patience, 1_000)).toBe(2_500 + T);
+  });
+
   test('waits for a large request in transit to a server that reports no progress', () => {
     expect(waits(known(10), 1_000, 20_000)).toBe(1_000 + T + 10_000);
     expect(waits(known(10), 1_000, 1e9)).toBeLessThan(60_000);

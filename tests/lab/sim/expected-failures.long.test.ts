@@ -41,6 +41,12 @@ test('seed 9901410 ends without agreement', async () => {
   expect(await violatedBy('--seed 9901410 --progress')).toEqual([expect.stringMatching(/^no-agreement/), 'deletes']);
 });
 
+// The sender is gone, and the receiver loses its power every six minutes, shortly after its only compaction of each run. The
+// horizon counts stored uptime, so the write appears after 1.5 to 2 horizons. The check allows 1.25.
+test('seed 12200375 shows a hidden write late', async () => {
+  expect(await violatedBy('--seed 12200375 --progress')).toEqual(['write-stays-hidden-beyond-the-horizon']);
+});
+
 // Skipped, because the run does not end within 30 minutes. Its log keeps many merges that read other keys. The small cache
 // holds only three of their reads, so each lookup replays the earlier merges, as does each judgement of a key's conflicts
 // (`Dependencies.under`). With a cache of 16 MB, the run passes in about 5 minutes.

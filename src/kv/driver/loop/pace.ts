@@ -18,6 +18,8 @@ const ALONE_MS_MAX = 12_000;
 const HEAD_BYTES = 200;
 const ORIGIN_BYTES = 50;
 const HEAD_FACTOR = 16;
+/** In a pull that lasts, that factor grows to this, while a batch stays within this part of the pull and this time. */
+const LASTING = { headFactor: 64, part: 1 / 16, ms: 5_000 };
 
 /** The arrival of a batch that was as large as requested. Times are in milliseconds. */
 export interface Arrival {
@@ -36,6 +38,7 @@ export class Pace {
   #bytes: number;
   #ahead = 1;
   #arrivals: Arrival[] = [];
+  #pulledBytes = 0;
   /** The arrival with the shortest wait. */
   #quickest: Arrival | null = null;
   /** The highest rate of this pull, in bytes per millisecond, and when it was last exceeded. */
@@ -70,6 +73,7 @@ export class Pace {
   /** Begins the measurements of a new pull. */
   begin(): void {
     this.#arrivals = [];
+    this.#pulledBytes = 0;
     this.#quickest = null;
     this.#perMs = 0;
   }
@@ -77,6 +81,7 @@ export class Pace {
   arrived(arrival: Arrival): void {
     const { at, origins, isFollowed } = arrival;
     if (this.#quickest === null || waitMs(arrival) < waitMs(this.#quickest)) this.#quickest = arrival;
+    this.#pulledBytes += arrival.bytes;
     this.#arrivals.push(arrival);
     if (this.#arrivals.length > AHEAD + 1) this.#arrivals.shift();
     const perMs = this.#rate();
@@ -92,7 +97,9 @@ export class Pace {
     const wanted = isFollowed
       ? Math.max(perMs * BATCH_MS, underWay / AHEAD)
       : perMs * Math.min(Math.max(ALONE * wayMs, BATCH_MS), ALONE_MS_MAX);
-    const least = HEAD_FACTOR * (HEAD_BYTES + ORIGIN_BYTES * origins);
+    const head = HEAD_BYTES + ORIGIN_BYTES * origins;
+    const lasting = Math.min(LASTING.headFactor * head, LASTING.part * this.#pulledBytes, LASTING.ms * perMs);
+    const least = Math.max(HEAD_FACTOR * head, lasting);
     const fitting = Math.min(Math.max(wanted, least, this.#bytes / 2), 2 * this.#bytes, this.#bytesMax);
     this.#bytes = Math.max(Math.round(fitting), 1);
     const full = Math.min(Math.max(1 + Math.ceil(underWay / this.#bytes), 2), AHEAD);

@@ -58,7 +58,7 @@ export class Runner {
   #relays = 0;
   readonly #relayed = new VersionVector();
   /** The bytes of its last whole step, and of the current one. */
-  readonly #stepBytes = { last: 0, open: 0 };
+  #stepBytes = { last: 0, open: 0 };
   #runAt: number;
   #steady = 0;
   #steadyMin = STEADY_BATCHES;
@@ -100,9 +100,8 @@ export class Runner {
   delivered(request: PullRequest, batch: PullBatch<unknown>, bytes: number): void {
     this.#passed = ((batch.resumed && request.resume?.received) || request.seen).clone();
     this.#passed.raiseTo(batch.writes);
-    const step = this.#stepBytes;
-    step.open += this.#isLog ? bytes : 0;
-    if (batch.reachesTarget === true) [step.last, step.open] = [step.open, 0];
+    if (this.#isLog) this.#stepBytes.open += bytes;
+    if (batch.reachesTarget === true) this.#stepBytes = { last: this.#stepBytes.open, open: 0 };
     for (const other of this.#others) other.#credit(batch, bytes);
   }
 
@@ -189,7 +188,8 @@ export class Runner {
       wait.periodLeftMs -= ms;
       if (wait.periodLeftMs <= 0) {
         if (wait.bytes < wait.perMs * wait.periodMs) return this.#end('faster');
-        [wait.periodLeftMs, wait.bytes] = [wait.periodMs, 0];
+        wait.periodLeftMs = wait.periodMs;
+        wait.bytes = 0;
       }
       if (wait.leftMs <= 0) this.#end('over');
       else if (ms >= untilProbeMs) this.#end('probe');

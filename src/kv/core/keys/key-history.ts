@@ -109,7 +109,10 @@ function isDropped<Op, Value>({ valueDropped, operation }: Write<Op>, { machine 
   return valueDropped === true && machine.isBlind(operation);
 }
 
-/** The write that a fold starts with: the last blind write if it follows the base, else the two merged. */
+/**
+ * The write that a fold starts with: the last blind write, if it follows all compacted writes. Otherwise some of those
+ * may still apply after it, such as increments, so it is merged with the base (`join` in summary.ts).
+ */
 export function startAt<Op, Value>(
   base: Write<Op> | null,
   blind: Write<Op> | undefined,

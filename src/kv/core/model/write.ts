@@ -66,7 +66,10 @@ export interface Write<Op> extends AcceptStamp {
   readonly over?: AcceptStamp | undefined;
   /** Also overwritten: each origin's last change after `over`, and what the writes that it replaces overwrote. */
   readonly overToo?: readonly AcceptStamp[] | undefined;
-  /** For a blind write: it does not replace its client's writes up to this accept time. Absent: 0. */
+  /**
+   * For a blind write: it does not replace its client's writes up to this accept time. Absent: 0. One of those may be
+   * part of a conflict, which would vanish if it were pruned (keys/recording.ts).
+   */
   readonly keepsOwnWritesUpTo?: number | undefined;
 
   // Lower bounds on the write's accept time. A write has at most one (`Bound`).
@@ -75,10 +78,11 @@ export interface Write<Op> extends AcceptStamp {
    * For a session's write: every replica stamps it, and its client's later writes, after this accept time. Absent: 0.
    */
   readonly after?: number | undefined;
-  /** For a device's write: the accept time at which the device made it (overruling.ts). */
+  /** For a device's write: when the device made it, as its server estimates, in the unit of accept times. */
   readonly madeAt?: number;
   /**
-   * For a device's put or delete, instead of `madeAt`: it has lost to a write that was made later, and takes no effect.
+   * For a device's put or delete, instead of `madeAt`: it has lost to a write that was made later, and takes no effect
+   * (overruling.ts).
    */
   readonly overruled?: true;
 
@@ -86,7 +90,7 @@ export interface Write<Op> extends AcceptStamp {
 
   /**
    * Set once the value was dropped, because it was knowingly overwritten or has expired. Its client and client time
-   * stay for retries to yield to, and the expiry for late operations.
+   * stay, so that a retry is still recognized. Its expiry stays for late operations.
    */
   readonly valueDropped?: true | undefined;
   /** Set in a *base*, the write that stands for a key's compacted writes, if they are more than one put or delete. */
@@ -209,7 +213,7 @@ export type Causality = Pick<
   keyof Bound | 'over' | 'overToo' | 'keepsOwnWritesUpTo' | 'valueDropped' | 'summary'
 >;
 
-/** True if any of these fields is set. */
+/** True if any of these fields is set, not counting `keepsOwnWritesUpTo` and `summary`. */
 export function hasMetadata(known: Causality): boolean {
   const { over, overToo, valueDropped } = known;
   return boundOf(known) !== undefined || over !== undefined || overToo !== undefined || valueDropped !== undefined;
@@ -254,7 +258,7 @@ export function hasSameStamp(a: AcceptStamp, b: AcceptStamp): boolean {
   return a.acceptTime === b.acceptTime && a.origin === b.origin;
 }
 
-/** True if the write was moved to an origin that no replica runs under. */
+/** True if the write was moved to an origin that no replica runs under, as when a fork is resolved (forks/). */
 export function isMoved({ origin }: AcceptStamp): boolean {
   return isQuarantineId(replicaIdOf(origin));
 }

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { BaristaError } from '../../src/base/errors.js';
 import { succeed } from '../../src/base/outcome.js';
 import { json } from '../../src/client/session/json-codec.js';
+import { Drafts } from '../../src/device/core/drafts.js';
 import { memoryStorage } from './memory-storage.js';
 import { World } from './world.js';
 
@@ -149,4 +150,24 @@ test('a copy of the storage may send a draft that the original has dropped', asy
   await ana.sync();
   await ana.close();
   expect([value().note.length, (await tab()).problems]).toEqual([33, []]);
+});
+
+test('a draft does not replace that of the same field under another key', async () => {
+  const { a, ana, value } = await offline();
+  await docs(ana).put('other', {});
+  await type(ana, 'note', 20);
+  await docs(ana).writeDraft('other', 'y', 'note');
+  await ana.sync();
+  expect([value().note, JSON.parse(a.get('other')).note]).toEqual(['x'.repeat(20), 'y']);
+});
+
+test('drafts may be sent although a full storage cannot record that', () => {
+  const update = () => {
+    throw new BaristaError('ERR_STORAGE', 'the disk is full');
+  };
+  const outbox = { highest: 1, after: () => [{ number: 1, draft: 'note', parts: [['k']] }] };
+  const drafts = new Drafts({ meta: { store: 'pad', mark: 0, first: 1 }, outbox, update });
+  expect(drafts.sendable).toBe(0);
+  drafts.release().next();
+  expect(drafts.sendable).toBe(1);
 });

@@ -141,3 +141,16 @@ test('the digest of a field ignores formatting and the order of members', () => 
   expect(digestOf('{"to":{"a":1,"b":[2]}}')).toBe(digestOf('{ "x": 1, "to": { "b": [ 2 ], "a": 1.0 } }'));
   expect(new Set(['{"to":{"a":1}}', '{"to":{"a":2}}', '{"to":1}', '{}', '1', 'null'].map(digestOf)).size).toBe(6);
 });
+
+test('a patch of a key that the device does not follow claims no knowledge of its fields', async () => {
+  const world = new World();
+  const [a] = await world.cluster('a');
+  a.put('k', '{"x":0}');
+  const ana = await world.device([a], { follow: ['own/'] });
+  await ana.sync();
+  await docs(ana).merge('k', { x: 1 });
+  await docs(ana).merge('own/k', { x: 1 });
+  await ana.sync();
+  const pushed = ana.net.sent.flatMap(({ writes = [] }) => writes);
+  expect(pushed.map(({ had = [] }) => had.flat().length)).toEqual([0, 1]);
+});

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { openCluster } from '../../master/cluster/open-cluster.js';
+import { judge } from '../../master/testing/judge.js';
 import { settingsOf } from '../../src/cli/lab/script-options.js';
 import { PlanScript } from '../../src/lab/sim/script.js';
 import { judged } from './judged.js';
@@ -96,7 +97,8 @@ describe('a script that is too large', () => {
   test('is refused by its cluster too, and as a simulation', async () => {
     const cluster = await openCluster('simulated', settingsOf([], {}).cluster, { report() {}, warn() {} });
     await cluster.joinServer('s');
-    for (let i = 0; i < 10_000; i++) await cluster.joinClient(`c${i}`, 's');
+    await cluster.joinDevice('pad', 's', ['k']);
+    for (let i = 0; i < 9_999; i++) await cluster.joinClient(`c${i}`, 's');
     await expect(cluster.joinClient('last', 's')).rejects.toMatchObject({ code: 'ERR_OVERLOADED' });
     await cluster.close();
 
@@ -114,4 +116,13 @@ test('barista sim draws a picture, and prints the same without one', async () =>
   expect(drawn.stdout).toMatch(/^partitions .*\nserved .*\nlargest lag .*\nagreed /m);
   expect(read('run.html')).toContain('>r3</text>');
   expect(await barista([...words, '--picture', 'run.png'])).toMatchObject({ exitCode: 2, stdout: '' });
+});
+
+test('a violation in the history fails a script whose output is as expected', () => {
+  const script = { lines: [], out: null, err: null };
+  const played = { incidents: [], failed: [], warnings: [], lastLine: 0 };
+  const failuresWith = (...violations) =>
+    judge(script, { ...played, judged: { violations, report: { anomalies: [] } } });
+  expect(failuresWith()).toEqual([]);
+  expect(failuresWith({ check: 'store', message: 'a write is lost' })).toHaveLength(1);
 });

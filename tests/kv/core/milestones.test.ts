@@ -1,6 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import { originOf } from '../../../src/base/ids.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { pullAhead } from '../../../src/kv/core/anti-entropy/pull-ahead.js';
+import { Milestones } from '../../../src/kv/core/log/milestones.js';
+import { CurrentPeers } from '../../../src/kv/core/membership/current-peers.js';
+import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { get, homeOf, introduce, LIMITS, openOver, pull, put, replicaOf, serve, settle, store } from './replicas.js';
 import { DAY, put as putOf, Sites } from './sites.js';
 
@@ -185,4 +189,29 @@ describe('the log of a replica', () => {
     settle(homes.map(({ replica }) => replica));
     expect([homes[0].replica.status.logSize, records()]).toEqual([0, 0]);
   });
+});
+
+test('a milestone is not offered once the forks, gaps or corrections have changed', () => {
+  const origin = originOf('van', 1);
+  const seen = new VersionVector();
+  let announced = 1;
+  const parts = { archive: { records: 0 }, seen, bytesMin: 1, bytesBeyond: () => 0, announced: () => announced };
+  const milestones = new Milestones(parts);
+  const offered = () => Array.from(milestones.after(new VersionVector(), null), (it) => it.get(origin));
+  seen.raise(origin, 10);
+  milestones.aim('office', seen);
+  seen.raise(origin, 20);
+  expect(offered()).toEqual([10]);
+  announced = 2;
+  expect(offered()).toEqual([]);
+});
+
+test('a lagging peer is current when it has caught up, not when it answers', () => {
+  const members = { latestOf: () => 1, hasMember: () => true };
+  const peers = new CurrentPeers({ members, linked: ['office'], uptime: () => 0 });
+  peers.lags('office');
+  peers.answered('office');
+  expect(peers.standing.pace).toBe('lagging');
+  peers.caughtUp('office');
+  expect(peers.standing.pace).toBe('current');
 });

@@ -99,6 +99,27 @@ describe('the picture of a timeline', () => {
     for (const markup of ['<script', '<b>', '\u0000']) expect(picture).not.toContain(markup);
   });
 
+  it('draws a peak of the lag that is briefer than a pixel at its full height', () => {
+    const run = traced(story());
+    const heightsUntil = (end) => {
+      const lanes = [
+        {
+          ...run.timeline.lanes[0],
+          lag: [
+            [0, 7],
+            [end, 0],
+          ],
+        },
+      ];
+      const picture = drawTimeline({ ...run, timeline: { ...run.timeline, lanes } }, 'svg');
+      return picture
+        .match(/class="lag" d="[^"]*"/g)
+        .at(-1)
+        .match(/V[\d.]+/g);
+    };
+    expect(heightsUntil(1)).toEqual(heightsUntil(10_000));
+  });
+
   it('fits a screen with 5 replicas, and gives each of 50 a readable lane', () => {
     const run = traced(story());
     const heightWith = (count) => {

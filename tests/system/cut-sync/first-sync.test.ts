@@ -136,3 +136,22 @@ describe('a replica serves everything', () => {
     await servesAll(van);
   });
 });
+
+test('two new tills that have met only each other still have their first sync ahead', async () => {
+  const cluster = newCluster();
+  const office = await cluster.openReplica({ id: 'office' });
+  const depot = await cluster.openReplica({ id: 'depot' });
+  await pay(depot);
+  await cluster.converge();
+  cluster.partition(office, depot);
+  await cluster.advance(1_000);
+  const till = await cluster.openReplica({ id: 'till', peers: ['office'] });
+  const other = await cluster.openReplica({ id: 'other', peers: ['office', 'till'] });
+  await other.session().put('float', '50');
+  await cluster.advance(60_000);
+  expect((await till.session().get('float')).value).toBe('50');
+
+  cluster.heal();
+  await cutMidway(cluster, till, 'office');
+  expect(await codeOf(till.session().batch(isUnpaid('paid/299'), SOON))).toBe('ERR_BEHIND');
+});

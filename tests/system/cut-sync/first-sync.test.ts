@@ -137,16 +137,20 @@ describe('a replica serves everything', () => {
   });
 });
 
-test('two new tills that have met only each other still have their first sync ahead', async () => {
+test.each([
+  ['both name the office', true, ['office', 'till']],
+  ['only one names the office', true, ['till']],
+  ['the office has never synced', false, ['office', 'till']],
+])('two new tills that have met only each other still have their first sync ahead: %s', async (_, hasDepot, peers) => {
   const cluster = newCluster();
   const office = await cluster.openReplica({ id: 'office' });
-  const depot = await cluster.openReplica({ id: 'depot' });
-  await pay(depot);
+  const depots = hasDepot ? [await cluster.openReplica({ id: 'depot' })] : [];
+  await pay(depots[0] ?? office);
   await cluster.converge();
-  cluster.partition(office, depot);
+  cluster.partition(office, ...depots);
   await cluster.advance(1_000);
   const till = await cluster.openReplica({ id: 'till', peers: ['office'] });
-  const other = await cluster.openReplica({ id: 'other', peers: ['office', 'till'] });
+  const other = await cluster.openReplica({ id: 'other', peers });
   await other.session().put('float', '50');
   await cluster.advance(60_000);
   expect((await till.session().get('float')).value).toBe('50');

@@ -57,12 +57,6 @@ export class SortedMap<K, V> {
     return this.#isAt(chunk, at, key) ? chunk.values[at] : undefined;
   }
 
-  /** True if the key comes after all keys of the map. */
-  isAfterLast(key: K): boolean {
-    const last = this.#chunks.at(-1);
-    return last === undefined || this.#compare(key, last.keys.at(-1) as K) > 0;
-  }
-
   set(key: K, value: V): void {
     const chunks = this.#chunks;
     const last = chunks.at(-1);

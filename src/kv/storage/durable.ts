@@ -15,7 +15,7 @@ import type { ReplicaState } from '../core/ports/state.js';
 import type { FlushedStorage, Visit } from '../core/ports/storage.js';
 import { Checkpoint } from './checkpoint.js';
 import { type CheckpointMeta, decodeMeta, NO_CHECKPOINT, NO_STATE, type StoredPart } from './checkpoint-meta.js';
-import { EXPIRING, type Layer } from './layer.js';
+import { EXPIRING, IN_ENTRY, type Layer } from './layer.js';
 import { Layers } from './layers.js';
 import { type HeldEntry, PagedEntry } from './paged-entry.js';
 import { presentKeys, walkPresent } from './present.js';
@@ -410,12 +410,9 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   }
 
   #noteWrite(write: Write<Op>, isFirst: boolean): void {
-    const run = this.#layers.live.run(write.origin);
-    if (isFirst) run.insertInEntry(write);
-    else {
-      run.insert(write, write);
-      this.#layers.live.decodedWrites += 1;
-    }
+    const { live } = this.#layers;
+    live.run(write.origin).insert(write.acceptTime, write.key, isFirst ? IN_ENTRY : write);
+    if (!isFirst) live.decodedWrites += 1;
     this.#origins.add(write.origin);
     this.#size += 1;
     this.#highestTime = Math.max(this.#highestTime, write.acceptTime);
@@ -469,8 +466,8 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   #replaceBase(key: string, entry: HeldEntry<Op>, base: Write<Op> | null): void {
     const had = this.#expiresOf(entry.base);
     const has = this.#expiresOf(base);
-    if (had !== null) this.#layers.live.run(EXPIRING).remove({ acceptTime: had, key });
-    if (base !== null && has !== null) this.#layers.live.run(EXPIRING).insert({ acceptTime: has, key }, base);
+    if (had !== null) this.#layers.live.run(EXPIRING).remove(had, key);
+    if (base !== null && has !== null) this.#layers.live.run(EXPIRING).insert(has, key, base);
     entry.base = base;
   }
 
@@ -490,7 +487,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   #take(entry: HeldEntry<Op>, position: number, count: number): readonly Write<Op>[] {
     const writes = this.#layers.splice(entry, position, count, []);
     if (writes.length < count) throw new RangeError(`no write at position ${position + writes.length}`);
-    for (const write of writes) this.#layers.live.run(write.origin).remove(write);
+    for (const write of writes) this.#layers.live.run(write.origin).remove(write.acceptTime, write.key);
     this.#layers.live.decodedWrites -= count;
     this.#size -= count;
     return writes;

@@ -1,12 +1,13 @@
 import { type BytesPart, Slab } from '../../base/byte-codec.js';
 import type { Origin } from '../../base/ids.js';
-import { KeyTable, type SortedCursor, SortedMap } from '../../base/maps.js';
+import { KeyTable, type SortedCursor } from '../../base/maps.js';
 import type { StorageLimits } from '../../disk/limits.js';
-import { afterTime, compareRunPositions, type RunPosition, type Write } from '../core/model/write.js';
+import type { RunPosition, Write } from '../core/model/write.js';
 import { EntryArena } from './entry-arena.js';
 import type { Page } from './page-store.js';
 import type { HeldEntry, PageChanges } from './paged-entry.js';
 import { entryOfFirst } from './record-format.js';
+import { RunMap } from './run-map.js';
 import { SortedKeys } from './sorted-keys.js';
 import type { RunChanges } from './table.js';
 
@@ -24,120 +25,67 @@ type LayerWrite<Op> = Write<Op> | typeof IN_ENTRY | null;
 
 /** The changes to the writes of one origin in a layer. */
 class LayerRun<Op> {
-  readonly #sorted: SortedMap<RunPosition, LayerWrite<Op>>;
-  /**
-   * Fast path for most writes: those appended in order after all of `#sorted`, and not read yet. They are stored in
-   * their keys' entries.
-   */
-  #times: number[] = [];
-  #keys: string[] = [];
+  readonly #writes: RunMap<LayerWrite<Op>>;
   /** The positions at which a write of this layer replaces one in a lower level. */
-  readonly #replacing = new Set<string>();
+  readonly #replacing: RunMap<true>;
   /** True if the data below this layer may already have some of these writes. */
   isPartlyStored: boolean;
 
   constructor(isPartlyStored: boolean, chunkLengthMax: number) {
     this.isPartlyStored = isPartlyStored;
-    this.#sorted = new SortedMap(compareRunPositions, chunkLengthMax);
-  }
-
-  /**
-   * The writes by accept time and key. A caller that keeps the map sees later writes only after it has read `writes`
-   * again.
-   */
-  get writes(): SortedMap<RunPosition, LayerWrite<Op>> {
-    if (this.#times.length > 0) {
-      const times = this.#times;
-      const keys = this.#keys;
-      this.#times = [];
-      this.#keys = [];
-      for (let at = 0; at < times.length; at++) {
-        this.#sorted.set({ acceptTime: times[at] as number, key: keys[at] as string }, IN_ENTRY);
-      }
-    }
-    return this.#sorted;
+    this.#writes = new RunMap(chunkLengthMax);
+    this.#replacing = new RunMap(chunkLengthMax);
   }
 
   /** Iterates in ascending order from the first write after `after`. Stays valid while writes are added and removed. */
   cursor(after: RunPosition): SortedCursor<RunPosition, LayerWrite<Op>> {
-    const cursor = this.writes.cursor(after);
-    return {
-      key: () => {
-        void this.writes;
-        return cursor.key();
-      },
-      take: () => {
-        void this.writes;
-        return cursor.take();
-      },
-    };
+    return this.#writes.cursor(after);
   }
 
   /** All changes, for the table. */
   changes(): RunChanges {
-    if (this.#sorted.size === 0) return { times: this.#times, keys: this.#keys, present: null };
-    const changes = { times: [] as number[], keys: [] as string[], present: [] as boolean[] };
-    for (const [{ acceptTime, key }, write] of this.writes.entries()) {
-      changes.times.push(acceptTime);
-      changes.keys.push(key ?? '');
-      changes.present.push(write !== null);
-    }
-    return changes;
+    const times: number[] = [];
+    const keys: string[] = [];
+    const present: boolean[] = [];
+    this.#writes.visit(-1, Number.POSITIVE_INFINITY, (time, key, write) => {
+      times.push(time);
+      keys.push(key);
+      present.push(write !== null);
+    });
+    return { times, keys, present: present.includes(false) ? present : null };
   }
 
-  /** Adds a write that is stored in its key's entry. */
-  insertInEntry(write: Write<Op>): void {
-    const { acceptTime, key } = write;
-    const last = this.#times.at(-1);
-    const isNext = last === undefined ? this.#sorted.isAfterLast(write) : acceptTime > last;
-    if (!isNext) return this.insert(write, IN_ENTRY);
-    this.#times.push(acceptTime);
-    this.#keys.push(key);
-  }
-
-  insert({ acceptTime, key }: RunPosition, write: Write<Op> | typeof IN_ENTRY): void {
-    // Copy the position: using the write itself would keep its value in memory after its removal.
-    const position = { acceptTime, key };
-    const { writes } = this;
+  insert(time: number, key: string, write: Write<Op> | typeof IN_ENTRY): void {
     // A replay exchanges a write by removing it and inserting another with the same stamp, which overwrites the
     // tombstone. If that write is removed too, the tombstone must return, or the table's run would keep the position.
-    if (writes.get(position) === null) this.#replacing.add(nameOf(position));
-    writes.set(position, write);
+    if (this.#writes.set(time, key, write) === null) this.#replacing.set(time, key, true);
   }
 
-  remove({ acceptTime, key }: RunPosition): void {
-    // Copy the position: comparisons are much faster if all positions have the same shape.
-    const position = { acceptTime, key };
-    const write = this.writes.get(position);
-    const isBelow = write === undefined || (this.#replacing.size > 0 && this.#replacing.delete(nameOf(position)));
+  remove(time: number, key: string): void {
+    const write = this.#writes.set(time, key, null);
+    const isBelow = write === undefined || this.#replacing.delete(time, key);
     // A write that this layer added normally needs no tombstone. But a checkpoint that failed, or that a crash
     // interrupted, may have stored it in the table's run already. Without a tombstone it would stay there for ever.
-    if (isBelow || this.isPartlyStored) this.writes.set(position, null);
-    else if (write !== null) this.writes.delete(position);
+    if (isBelow || this.isPartlyStored) return;
+    if (write !== null) this.#writes.delete(time, key);
   }
 
   /** Like `remove` and `insert` at one position. If a lower level may have it, a later removal needs a tombstone. */
   exchange(write: Write<Op>): void {
-    const position = { acceptTime: write.acceptTime, key: write.key };
-    const { writes } = this;
-    const { size } = writes;
-    writes.set(position, write);
-    if (writes.size > size || this.isPartlyStored) this.#replacing.add(nameOf(position));
+    const { acceptTime, key } = write;
+    const former = this.#writes.set(acceptTime, key, write);
+    if (former === undefined || this.isPartlyStored) this.#replacing.set(acceptTime, key, true);
   }
 
   /** Applies the changes of the layer above to this one. */
   absorb(above: LayerRun<Op>): void {
-    for (const [position, write] of above.writes.entries()) {
-      if (write === null) {
-        this.remove(position);
-      } else {
-        // The core exchanged a write during a checkpoint that then failed. If this layer does not have that position,
-        // the former write is in the table, and a later removal still needs a tombstone.
-        const isReplacing = above.#replacing.size > 0 && above.#replacing.has(nameOf(position));
-        if (isReplacing && this.writes.get(position) === undefined) this.#replacing.add(nameOf(position));
-        this.insert(position, write);
-      }
-    }
+    above.#writes.visit(-1, Number.POSITIVE_INFINITY, (time, key, write) => {
+      if (write === null) return this.remove(time, key);
+      // The core exchanged a write during a checkpoint that then failed. If this layer does not have that position,
+      // the former write is in the table, and a later removal still needs a tombstone.
+      if (above.#replacing.has(time, key) && !this.#writes.has(time, key)) this.#replacing.set(time, key, true);
+      this.insert(time, key, write);
+    });
   }
 
   /**
@@ -146,17 +94,12 @@ class LayerRun<Op> {
    */
   added(after: number, upTo: number): number {
     let added = 0;
-    const cursor = this.cursor(afterTime(after));
-    for (let position = cursor.key(); position !== undefined && position.acceptTime <= upTo; position = cursor.key()) {
-      if (cursor.take() === null) added -= 1;
-      else if (this.#replacing.size === 0 || !this.#replacing.has(nameOf(position))) added += 1;
-    }
+    this.#writes.visit(after, upTo, (time, key, write) => {
+      if (write === null) added -= 1;
+      else if (!this.#replacing.has(time, key)) added += 1;
+    });
     return added;
   }
-}
-
-function nameOf({ acceptTime, key }: RunPosition): string {
-  return `${acceptTime} ${key}`;
 }
 
 /** The changes since a checkpoint: whole entries by key, and the writes that were added and removed, by origin. */

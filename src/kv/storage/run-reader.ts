@@ -63,7 +63,9 @@ export function* readRun<Op>(
     // While the caller holds the iterator, a checkpoint may begin or end, or a recovery may replace the layers. The
     // cursors would then miss changes that go to the new live layer, so they are opened again after `passed`.
     while (layers === now() && generation === layers.generation) {
-      const layersAt = minPosition(frozen?.key() ?? RUN_END, live.key() ?? RUN_END);
+      const frozenAt = frozen?.key() ?? RUN_END;
+      const liveAt = live.key() ?? RUN_END;
+      const layersAt = minPosition(frozenAt, liveAt);
       // Most of a long run is in the table alone, before the changes of the layers.
       if (!stored.isOver && stored.time < layersAt.acceptTime) {
         const { time, key } = stored;
@@ -79,17 +81,14 @@ export function* readRun<Op>(
       if (next.acceptTime > upTo || next === RUN_END) return undefined;
       passed.acceptTime = next.acceptTime;
       passed.key = next.key;
+      // The highest level that has the position decides.
       let inRun: Write<Op> | typeof IN_ENTRY | null = null;
-      const inLayers = compareRunPositions(layersAt, next) === 0;
       if (compareRunPositions(storedAt, next) === 0) {
-        if (!inLayers) inRun = IN_ENTRY;
+        inRun = IN_ENTRY;
         stored.next();
       }
-      if (inLayers) {
-        for (const cursor of [frozen, live]) {
-          if (compareRunPositions(cursor?.key() ?? RUN_END, next) === 0) inRun = cursor?.take() ?? null;
-        }
-      }
+      if (frozen !== undefined && compareRunPositions(frozenAt, next) === 0) inRun = frozen.take() ?? null;
+      if (compareRunPositions(liveAt, next) === 0) inRun = live.take() ?? null;
       const write = inRun === IN_ENTRY ? layers.writeAt(next.key ?? '', origin, next.acceptTime) : inRun;
       if (write !== null) yield write;
     }

@@ -15,6 +15,8 @@ const COUNTED_RECORDS_MAX = 16;
  * replaced pages.
  */
 const RECORDS_READ = 16;
+/** Many callers need only the first write of a run, which is in one of two records. */
+const FIRST_RECORDS_READ = 2;
 
 interface RunRecord extends RunWrites {
   readonly start: number;
@@ -39,7 +41,8 @@ export class LmdbRuns {
 
   *run(ordinal: number, after: number, upTo: number): Generator<RunWrites, undefined> {
     if (after >= this.#endOf(ordinal)) return undefined;
-    let records = this.#recordsFrom(ordinal, this.#startOf(ordinal, after) ?? after + 1, upTo, RECORDS_READ);
+    let limit = FIRST_RECORDS_READ;
+    let records = this.#recordsFrom(ordinal, this.#startOf(ordinal, after) ?? after + 1, upTo, limit);
     while (records.length > 0) {
       for (const record of records) {
         const { times, keys } = record;
@@ -48,8 +51,9 @@ export class LmdbRuns {
         const to = isWhole ? times.length : countBefore(times.length, (at) => (times[at] as number) <= upTo);
         if (from < to) yield isWhole ? record : { times: times.slice(from, to), keys: keys.slice(from, to) };
       }
-      if (records.length < RECORDS_READ) return undefined;
-      records = this.#recordsFrom(ordinal, (records.at(-1) as RunRecord).start + 1, upTo, RECORDS_READ);
+      if (records.length < limit) return undefined;
+      limit = RECORDS_READ;
+      records = this.#recordsFrom(ordinal, (records.at(-1) as RunRecord).start + 1, upTo, limit);
     }
     return undefined;
   }
@@ -73,9 +77,9 @@ export class LmdbRuns {
       const start = this.#startOf(ordinal, first);
       const old = start === undefined ? undefined : this.#recordsFrom(ordinal, start, start, 1)[0];
       // The record takes all writes before the start of the next record.
-      const next = this.#recordsFrom(ordinal, (start ?? first) + 1, Number.POSITIVE_INFINITY, 1)[0];
-      let to = next === undefined ? times.length : from + 1;
-      while (to < times.length && (times[to] as number) < (next as RunRecord).start) to += 1;
+      const next = this.#startAfter(ordinal, start ?? first);
+      let to = from + 1;
+      while (to < times.length && (times[to] as number) < next) to += 1;
       if (old === undefined && present === null) this.#put(ordinal, { times, keys }, from, to);
       else {
         const merged = merge(old ?? NO_WRITES, changes, from, to);
@@ -115,6 +119,12 @@ export class LmdbRuns {
       return timeOf(key);
     }
     return undefined;
+  }
+
+  /** The start of the first record that begins after `time`; infinite if there is none. */
+  #startAfter(ordinal: number, time: number): number {
+    const [key] = this.#database.getKeys({ limit: 1, ...rangeOf(ordinal, time + 1, Number.POSITIVE_INFINITY) });
+    return key === undefined ? Number.POSITIVE_INFINITY : timeOf(key);
   }
 
   #recordsFrom(ordinal: number, start: number, upTo: number, limit: number): RunRecord[] {
@@ -174,9 +184,9 @@ function merge(old: RunWrites, changes: RunChanges, from: number, to: number): R
   for (let change = from; change < to; change++) {
     const time = changes.times[change] as number;
     const key = changes.keys[change] as string;
-    const compare = (): number => (old.times[at] as number) - time || compareKeys(old.keys[at] as string, key);
-    while (at < old.times.length && compare() < 0) take();
-    if (at < old.times.length && compare() === 0) at += 1;
+    while (at < old.times.length && (old.times[at] as number) < time) take();
+    while (old.times[at] === time && old.keys[at] !== key && compareKeys(old.keys[at] as string, key) < 0) take();
+    if (old.times[at] === time && old.keys[at] === key) at += 1;
     if (changes.present !== null && changes.present[change] === false) continue;
     times.push(time);
     keys.push(key);

@@ -34,7 +34,8 @@ export function precedingOperationsOf<Op>(
  */
 export function hasRecordedPredecessor<Op>({ over, overToo }: Write<Op>, other: AcceptStamp): boolean {
   if (over !== undefined && hasSameStamp(over, other)) return true;
-  return overToo?.some((stamp) => hasSameStamp(stamp, other)) === true;
+  if (overToo !== undefined) for (const stamp of overToo) if (hasSameStamp(stamp, other)) return true;
+  return false;
 }
 
 /** True if the operation `other` is a recorded predecessor, or is implied by a later one of its origin. */

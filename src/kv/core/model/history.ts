@@ -14,10 +14,14 @@ export interface History<Op> {
   countEarlier?(acceptTime: number): number;
 }
 
+/** Most searches in a long history are for one of this many last writes, which the processor still has in its cache. */
+const RECENT_WRITES = 16;
+
 /** The number of writes with a lower accept time. */
 export function countEarlier<Op>(history: History<Op>, acceptTime: number): number {
   if (history.countEarlier !== undefined) return history.countEarlier(acceptTime);
-  let low = 0;
+  const recent = history.length - RECENT_WRITES;
+  let low = recent > RECENT_WRITES && (history.at(recent) as Write<Op>).acceptTime < acceptTime ? recent + 1 : 0;
   for (let high = history.length; low < high; ) {
     const middle = (low + high) >>> 1;
     if ((history.at(middle) as Write<Op>).acceptTime < acceptTime) low = middle + 1;

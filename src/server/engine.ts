@@ -10,15 +10,18 @@ const FLAGS = [
   // Each scavenge has little to copy, and helper threads would take CPU time from other work.
   '--no-parallel-scavenge',
 ];
+/* V8 prints an error for a flag that it lacks, so the following ones depend on the major version of Node. */
+const NODE = Number.parseInt(process.versions.node, 10);
 /**
- * Delays optimization. Otherwise the replicas of a master, all compiling at once, would spend a third of their first
- * 20,000 operations on it. The flags are by major version of Node, since V8 prints an error for one that it lacks.
+ * Delays TurboFan, while Maglev's code runs. The first checkpoint and the first compaction bring new shapes of objects,
+ * and V8 then discards much of the code that it has optimized.
  */
-const DELAYING_FLAGS: Readonly<Record<number, readonly string[]>> = {
-  20: ['--interrupt-budget=500000'],
-  24: ['--invocation-count-for-turbofan=30000'],
-};
-const MASTERED_FLAGS = DELAYING_FLAGS[Number.parseInt(process.versions.node, 10)] ?? [];
+const DELAYING_FLAGS = NODE === 24 ? ['--invocation-count-for-turbofan=30000'] : [];
+/**
+ * Node.js 20 has no Maglev, so only the replicas of a master delay optimization there. They all compile at once, and
+ * would spend a third of their first 20,000 operations on it.
+ */
+const MASTERED_FLAGS = NODE === 20 ? ['--interrupt-budget=500000'] : [];
 
 /** The maximum memory use, including buffers, at which a heap counts as small. */
 const SMALL_BYTES = 256 * 1024 * 1024;
@@ -34,7 +37,7 @@ const POLL_MS = 1_000;
  */
 export function tuneEngine(hasMaster: boolean, budget: number | undefined): void {
   limitYoungGeneration(budget);
-  for (const flag of hasMaster ? [...FLAGS, ...MASTERED_FLAGS] : FLAGS) setFlagsFromString(flag);
+  for (const flag of [...FLAGS, ...DELAYING_FLAGS, ...(hasMaster ? MASTERED_FLAGS : [])]) setFlagsFromString(flag);
   const setGrowth = flagSetter('--heap-growing-percent', 0);
   setInterval(() => {
     const { used_heap_size: objects, external_memory: buffers } = getHeapStatistics();

@@ -37,14 +37,16 @@ async function keepCompacting(servers: readonly Server[], ms: number): Promise<v
   }
 }
 
+const SESSIONS = { lasting: 'lasting sessions', fresh: 'a session for each request', shared: 'one shared session' };
+
 interface Shape {
   readonly name: keyof typeof WORKLOADS;
-  readonly isLasting: boolean;
+  readonly sessions: keyof typeof SESSIONS;
   /** The number of replicas that take requests. */
   readonly accepting: number;
 }
 
-async function ours({ name, isLasting, accepting }: Shape) {
+async function ours({ name, sessions, accepting }: Shape) {
   const nodeFlags = accepting > 1 ? ['--import', `data:text/javascript,${encodeURIComponent(STALL_PROBE)}`] : [];
   const start = (id: string) =>
     startServer({ id, dataDir: freshPath(id), antiEntropy: '1s', retryWindow: RETRY_WINDOW, nodeFlags });
@@ -56,8 +58,8 @@ async function ours({ name, isLasting, accepting }: Shape) {
   );
   const open = (worker: number): Store =>
     storeOver(clients[worker % accepting]?.session({ timeoutMs: TIMEOUT_MS }) as Session);
-  const lasting = Array.from({ length: WORKERS }, (_, worker) => open(worker));
-  const storeOf = isLasting ? (worker: number) => lasting[worker] as Store : open;
+  const lasting = Array.from({ length: sessions === 'shared' ? 1 : WORKERS }, (_, worker) => open(worker));
+  const storeOf = sessions === 'fresh' ? open : (worker: number) => lasting[worker % lasting.length] as Store;
   await load(open(0));
   await run(WORKLOADS[name], storeOf, WARM_UP_MS);
   await compact(servers);
@@ -107,14 +109,13 @@ function rowOf(measure: string, barista: Measured, name: string, rounds: readonl
   return { ...roundsRow(measure, repeated, name, rounds), p99 };
 }
 
-function measureOf({ name, isLasting, accepting }: Shape): string {
-  const sessions = isLasting ? 'lasting sessions' : 'a session for each request';
-  return `${name}, ${sessions}${accepting > 1 ? ', at all three replicas' : ''}`;
+function measureOf({ name, sessions, accepting }: Shape): string {
+  return `${name}, ${SESSIONS[sessions]}${accepting > 1 ? ', at all three replicas' : ''}`;
 }
 
 const shapes = (Object.keys(WORKLOADS) as Load[])
-  .flatMap((name) => [true, false].map((isLasting): Shape => ({ name, isLasting, accepting: 1 })))
-  .concat({ name: 'A', isLasting: false, accepting: 3 })
+  .flatMap((name) => (['lasting', 'fresh'] as const).map((sessions): Shape => ({ name, sessions, accepting: 1 })))
+  .concat({ name: 'A', sessions: 'shared', accepting: 1 }, { name: 'A', sessions: 'fresh', accepting: 3 })
   .filter((shape) => isSelected(measureOf(shape)));
 const baselines = await theirs(new Set(shapes.map(({ name }) => name)));
 
@@ -124,7 +125,7 @@ for (const shape of shapes) {
   const barista = await ours(shape);
   const memory = `${Math.round(barista.bytes / 1e6)} MB`;
   // The baselines have no sessions, so all but Redis appear once for each load.
-  for (const [name, results] of [...baselines].filter(([name]) => shape.isLasting || name === 'redis')) {
+  for (const [name, results] of [...baselines].filter(([name]) => shape.sessions === 'lasting' || name === 'redis')) {
     const rounds = typeof results === 'string' ? results : results.get(shape.name);
     if (typeof rounds === 'string') rows.push(loneRow(measure, new Map([['barista', [barista]]]), rounds));
     else if (rounds !== undefined) rows.push({ ...rowOf(measure, barista, name, rounds), memory });

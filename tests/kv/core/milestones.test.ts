@@ -186,3 +186,30 @@ describe('the log of a replica', () => {
     expect([homes[0].replica.status.logSize, records()]).toEqual([0, 0]);
   });
 });
+
+describe('a table that is overwritten in order', () => {
+  const KEYS = 2_000;
+
+  function save(van, round) {
+    for (let i = 1; i <= KEYS; i++) van.accept(put('till', round * KEYS + i, `item/${i}`, `${round} ${FILLER}`), 0);
+  }
+
+  test('does not have its keys pruned again for each spent milestone', () => {
+    const { replica, storage } = homeOf('van');
+    save(replica, 0);
+    const view = storage.view.bind(storage);
+    let reads = 0;
+    storage.view = (key) => {
+      if (key === 'item/1') reads += 1;
+      return view(key);
+    };
+    save(replica, 1);
+    expect(reads).toBeLessThan(150);
+  });
+
+  test('loses its overwritten writes once no milestone keeps them', () => {
+    const { replica, storage } = homeOf('van');
+    for (const round of [0, 1, 2]) save(replica, round);
+    for (let i = 1; i <= KEYS; i++) expect(storage.history(`item/${i}`)[0].clientTime).toBeGreaterThan(KEYS);
+  });
+});

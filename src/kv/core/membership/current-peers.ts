@@ -38,12 +38,20 @@ export class CurrentPeers {
   }
 
   get standing(): Peers {
-    const { members, linked } = this.#parts;
     const uptime = this.#parts.uptime();
-    const isRetired = (peer: ReplicaId): boolean => members.latestOf(peer) > 0 && !members.hasMember(peer);
-    const peers = [...linked, ...this.#currentAt.keys()].filter((peer) => !isRetired(peer as ReplicaId));
-    const heardAt = Math.min(...peers.map((peer) => this.#currentAt.get(peer) ?? Number.NEGATIVE_INFINITY));
-    if (peers.length === 0) return { pace: 'none', heardAt, uptime };
+    const heardAt = Math.min(this.#heardAt(this.#parts.linked), this.#heardAt(this.#currentAt.keys()));
+    if (heardAt === Number.POSITIVE_INFINITY) return { pace: 'none', heardAt, uptime };
     return { pace: heardAt > uptime - CURRENT_MS ? 'current' : 'lagging', heardAt, uptime };
+  }
+
+  /** The uptime since which all of these peers have been found current, except retired ones. Infinite without any. */
+  #heardAt(peers: Iterable<string>): number {
+    const { members } = this.#parts;
+    let heardAt = Number.POSITIVE_INFINITY;
+    for (const peer of peers) {
+      const isRetired = members.latestOf(peer as ReplicaId) > 0 && !members.hasMember(peer as ReplicaId);
+      if (!isRetired) heardAt = Math.min(heardAt, this.#currentAt.get(peer) ?? Number.NEGATIVE_INFINITY);
+    }
+    return heardAt;
   }
 }

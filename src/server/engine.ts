@@ -14,7 +14,8 @@ const FLAGS = [
 const NODE = Number.parseInt(process.versions.node, 10);
 /**
  * Delays TurboFan, while Maglev's code runs. The first checkpoint and the first compaction bring new shapes of objects,
- * and V8 then discards much of the code that it has optimized.
+ * and V8 then discards much of the code that it has optimized. A replica without peers has less to compile, and the
+ * delay would cost it more than it saves.
  */
 const DELAYING_FLAGS = NODE === 24 ? ['--invocation-count-for-turbofan=30000'] : [];
 /**
@@ -35,9 +36,10 @@ const POLL_MS = 1_000;
  * Tunes V8 for a replica. `hasMaster` means that other replicas start at the same time, and `budget` is the memory budget
  * in bytes. All code must be loaded first, since V8 rejects cached code that was compiled with other flags.
  */
-export function tuneEngine(hasMaster: boolean, budget: number | undefined): void {
+export function tuneEngine(hasMaster: boolean, budget: number | undefined, hasPeers = false): void {
   limitYoungGeneration(budget);
-  for (const flag of [...FLAGS, ...DELAYING_FLAGS, ...(hasMaster ? MASTERED_FLAGS : [])]) setFlagsFromString(flag);
+  const flags = [...FLAGS, ...(hasMaster || hasPeers ? DELAYING_FLAGS : []), ...(hasMaster ? MASTERED_FLAGS : [])];
+  for (const flag of flags) setFlagsFromString(flag);
   const setGrowth = flagSetter('--heap-growing-percent', 0);
   setInterval(() => {
     const { used_heap_size: objects, external_memory: buffers } = getHeapStatistics();

@@ -85,7 +85,7 @@ export async function startServer(given: ServerOptions): Promise<void> {
       );
     else announce({ event: 'listening', ...address, pid: process.pid, ...(isOpen ? { open: true } : {}), ...others });
     // Node's own modules are cached code too, so let the startup finish first.
-    setImmediate(() => tuneEngine(options.runId !== null, options.memoryBytes));
+    setImmediate(() => tuneEngine(options.runId !== null, options.memoryBytes, options.peers.length > 0));
   } catch (error) {
     monitoring?.close();
     if (error instanceof BaristaError && !isInteractive) {

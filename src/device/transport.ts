@@ -6,6 +6,9 @@ import { fromWireError } from './protocol/values.js';
 const RIVAL_MS = 2_000;
 /** After this long it is closed, because some filters allow only one connection to a server. */
 const PROBE_MS = 4_000;
+/** A link on which a first request takes this long is too distant for these times. They grow by twice what it took. */
+const DISTANT_MS = 2_500;
+const DISTANT_MS_MAX = 15_000;
 /** For this long a server is polled without trying a WebSocket first. A polling channel tries one as often. */
 const REMEMBER_MS = 300_000;
 /** How long the request that closes a polling channel may keep a process alive. */
@@ -35,6 +38,8 @@ export type Fetch = (
 export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
   /** When each server was last found to need polling. */
   const polledAt = new Map<string, number>();
+  /** The time that is added for each distant server. */
+  const addedMs = new Map<string, number>();
   return (server: string, events: ChannelEvents): Channel => {
     const queue: string[] = [];
     const requests = new AbortController();
@@ -50,6 +55,7 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
     let pollError: unknown;
     let isClosed = false;
 
+    const added = (): number => addedMs.get(server) ?? 0;
     const after = (ms: number, run: () => void): unknown => timers.push(setTimeout(run, ms));
     const clearTimers = (): void => timers.splice(0).forEach(clearTimeout);
     const dropSocket = (): void => {
@@ -108,8 +114,22 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
         isProven = true;
         works(own);
       });
-      after(PROBE_MS, end);
+      after(PROBE_MS + added(), end);
     };
+
+    const trySocket = (otherwise: () => void): void =>
+      probe(
+        (opened) => {
+          chosen = 'socket';
+          clearTimers();
+          requests.abort();
+          flush = () => {
+            for (const text of queue.splice(0)) opened.send(text);
+          };
+          flush();
+        },
+        () => (chosen === 'socket' ? fail('the connection was closed') : otherwise()),
+      );
 
     const post = async (path: string, channel?: string, body = ''): Promise<string> => {
       const headers: Record<string, string> = channel === undefined ? {} : { 'barista-channel': channel };
@@ -145,7 +165,12 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
     };
 
     const poll = async (): Promise<void> => {
+      const askedAt = Date.now();
       const id = jsonOf(await post('open'))?.channel;
+      const tookMs = Math.min(Date.now() - askedAt, DISTANT_MS_MAX);
+      const wasRushed = tookMs > DISTANT_MS && added() === 0 && !isRemembered;
+      addedMs.set(server, tookMs > DISTANT_MS ? 2 * tookMs : 0);
+      if (wasRushed && !socket && !isClosed) await new Promise<void>(trySocket);
       if (chosen || isClosed) return;
       if (typeof id !== 'string') throw new Error('it is not the web port of a Barista server');
       chosen = 'polling';
@@ -195,21 +220,12 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
     const isRemembered = Math.abs(Date.now() - (polledAt.get(server) ?? 0)) < REMEMBER_MS;
     if (isRemembered) fallBack();
     else {
-      after(RIVAL_MS, fallBack);
-      probe(
-        (opened) => {
-          chosen = 'socket';
-          clearTimers();
-          requests.abort();
-          flush = () => {
-            for (const text of queue.splice(0)) opened.send(text);
-          };
-          flush();
-        },
-        () => (chosen === 'socket' ? fail('the connection was closed') : fallBack()),
-      );
+      after(RIVAL_MS + added(), fallBack);
+      trySocket(fallBack);
     }
     return {
+      // A second probe, the hello, and a first poll that also carries pages.
+      graceMs: () => 3 * added(),
       send: (text) => {
         if (isClosed) return;
         queue.push(text);

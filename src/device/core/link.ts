@@ -148,7 +148,7 @@ export class Link {
     this.#channel.send(text);
     if (message.type === 'ack' || message.type === 'ask' || message.type === 'writers') return;
     this.#isAwaiting = true;
-    this.#arm(this.#replyMs + text.length, () => {
+    const timeOut = (): void => {
       const error = new BaristaError(
         'ERR_TIMEOUT',
         `${this.server} did not reply for ${this.#replyMs / 1_000} seconds`,
@@ -156,6 +156,11 @@ export class Link {
       // A server that never replies may be unreachable, which says nothing about the speed of the link.
       if (this.isWelcomed) this.#replyMs = Math.min(2 * this.#replyMs, REPLY_MS_MAX);
       this.fail(error);
+    };
+    this.#arm(this.#replyMs + text.length, () => {
+      const graceMs = this.#channel?.graceMs?.();
+      if (graceMs) this.#arm(graceMs, timeOut);
+      else timeOut();
     });
   }
 

@@ -251,6 +251,8 @@ export type ServerMessage =
 
 /** One end of a connection that delivers whole messages in order. */
 export interface Channel {
+  /** How much longer than usual a reply may take, because the server has proved to be distant. */
+  graceMs?(): number;
   /** Queues a message. It may be called before the connection is established. */
   send(text: string): void;
   /** Closes the connection after the queued messages. No event follows. */

@@ -70,6 +70,13 @@ function throughput(quick: Result): string {
   return `about ${about(replicated)} requests/s on three durable replicas, half of them puts of 1 kB. With values of 100 bytes, one server takes ${alone} durable puts/s, and a group of three ${group}`;
 }
 
+/** The README's share of a link. */
+function linkShare({ rows }: Result): string {
+  const row = rows.find(({ measure }) => measure === '250 kB/s, log, fresh');
+  if (row === undefined) throw new Error('there is no result for a satellite link');
+  return `${Math.round(100 * Number(row.barista))}%`;
+}
+
 /** The cores for the 100,000 rows a second of the scaling estimate. */
 function hubCores({ rows }: Result): string {
   const cores = (cost = ''): string => `${(Number(cost.replace(/\D/g, '')) / 10).toFixed(0)} cores`;
@@ -94,4 +101,5 @@ function rewrite(page: string, begin: string, render: (result: Result) => string
 for (const page of ['bench/README.md', 'docs/PERFORMANCE.md']) rewrite(page, '<!-- bench ([\\w-]+) -->\\n', tableOf);
 rewrite('docs/start/scaling.md', '<!-- cores (hub-mix) -->\\n', hubCores);
 rewrite('docs/PERFORMANCE.md', '<!-- headlines -->\\n', headlines);
+rewrite('README.md', '<!-- share (links) -->', linkShare);
 rewrite('README.md', '<!-- throughput -->', throughput);

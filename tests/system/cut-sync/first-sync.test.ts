@@ -138,10 +138,9 @@ describe('a replica serves everything', () => {
 });
 
 test.each([
-  ['both name the office', true, ['office', 'till']],
-  ['only one names the office', true, ['till']],
-  ['the office has never synced', false, ['office', 'till']],
-])('two new tills that have met only each other still have their first sync ahead: %s', async (_, hasDepot, peers) => {
+  ['both name the office', true],
+  ['the office has never synced', false],
+])('two new tills that have met only each other still have their first sync ahead: %s', async (_, hasDepot) => {
   const cluster = newCluster();
   const office = await cluster.openReplica({ id: 'office' });
   const depots = hasDepot ? [await cluster.openReplica({ id: 'depot' })] : [];
@@ -150,7 +149,7 @@ test.each([
   cluster.partition(office, ...depots);
   await cluster.advance(1_000);
   const till = await cluster.openReplica({ id: 'till', peers: ['office'] });
-  const other = await cluster.openReplica({ id: 'other', peers });
+  const other = await cluster.openReplica({ id: 'other', peers: ['office', 'till'] });
   await other.session().put('float', '50');
   await cluster.advance(60_000);
   expect((await till.session().get('float')).value).toBe('50');

@@ -40,7 +40,7 @@ function keysOf({ bytesPerSecond, roundTripMs }: LinkSpeed): number {
 interface Result {
   /** The bytes of the readable keys and values, as a share of what the link could have carried. */
   readonly share: number;
-  /** The seconds until the first key was readable; null if it never was. */
+  /** The seconds until the first key was readable; null if the run ended before that. */
   readonly firstAfter: number | null;
   /** The bytes that the link has carried to the receivers, as a multiple of those of the readable keys and values. */
   readonly crossings: number;
@@ -111,7 +111,7 @@ async function measure(link: LinkKind, kind: Kind): Promise<void> {
 }
 
 function firstOf({ firstAfter }: Result): string {
-  return firstAfter === null ? 'never' : `${firstAfter.toFixed(firstAfter < 10 ? 1 : 0)} s`;
+  return firstAfter === null ? 'not yet' : `${firstAfter.toFixed(firstAfter < 10 ? 1 : 0)} s`;
 }
 
 function crossingsOf({ crossings }: Result): string {

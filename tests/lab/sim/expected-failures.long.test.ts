@@ -47,6 +47,16 @@ test('seed 12200375 shows a hidden write late', async () => {
   expect(await violatedBy('--seed 12200375 --progress')).toEqual(['write-stays-hidden-beyond-the-horizon']);
 });
 
+// The same violation as that of seed 12200375. Its cause is not confirmed.
+test('seed 12220683 hides a write beyond the horizon', async () => {
+  expect(await violatedBy('--seed 12220683 --progress')).toEqual(['write-stays-hidden-beyond-the-horizon']);
+});
+
+// A replica discards a peer's page while another peer's snapshot is arriving. The check counts its writes as stored.
+test.each([12220495, 12221738])('seed %i has no notice for a discarded page', async (seed) => {
+  expect(await violatedBy(`--seed ${seed} --progress`)).toEqual(['a-stuck-transfer-has-no-notice']);
+});
+
 // Skipped, because the run does not end within 30 minutes. Its log keeps many merges that read other keys. The small cache
 // holds only three of their reads, so each lookup replays the earlier merges, as does each judgement of a key's conflicts
 // (`Dependencies.under`). With a cache of 16 MB, the run passes in about 5 minutes.

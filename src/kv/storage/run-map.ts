@@ -12,8 +12,8 @@ interface Chunk<V> {
 }
 
 /**
- * A map sorted by accept time and then by key. A `SortedMap` would keep two objects for each position, and a search
- * would miss the processor's cache at each. This one searches arrays of numbers.
+ * A map sorted by accept time and then by key. It stores the times in arrays of numbers. A `SortedMap` would keep two
+ * objects for each position, so each step of a search would be a CPU cache miss.
  */
 export class RunMap<V> {
   readonly #chunkLengthMax: number;

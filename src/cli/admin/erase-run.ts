@@ -146,7 +146,7 @@ async function report(
     const isOld = error.code === 'ERR_UNKNOWN_METHOD';
     const upgrade =
       own?.direct === null
-        ? 'Erasure over a link needs a version after 0.6.0 at both ends. Upgrade them, or run the command on its machine.'
+        ? 'Erasure over a link needs 0.7.0 or later at both ends. Upgrade them, or run the command on its machine.'
         : 'It runs an earlier version. Upgrade it.';
     process.stderr.write(
       describeFailure(`barista: replica ${printable(id)}: `, isOld ? error.advised(upgrade) : error),

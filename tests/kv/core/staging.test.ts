@@ -193,6 +193,32 @@ test('the hidden writes of a log appear once their sender has a new disk, while 
   expect(store(office.replica)).toEqual(['k00=sold', 'k01=sold']);
 });
 
+test.each([
+  ['log', 'k01=sold', (office, van) => van.pullSome(office, 2)],
+  ['snapshot', 'k01=old', (office, van) => visit(van, office, 2)],
+])(
+  'a part of a %s appears after the horizon at an idle replica that loses power every 5 minutes',
+  (kind, last, cut) => {
+    const { sites, office, van } = away();
+    if (kind === 'log') {
+      sites.exchange(office, van);
+      for (const key of KEYS) office.write(key, put('sold'));
+    }
+    cut(office, van);
+    const runFor = (ms) => {
+      for (let passed = 10_000; passed <= ms; passed += 10_000) {
+        van.compact();
+        sites.now += 10_000;
+        if (passed % (5 * MINUTE) === 0) van.restart();
+      }
+    };
+    runFor(0.9 * DAY);
+    expect(store(van.replica)).not.toContain(last);
+    runFor(0.35 * DAY);
+    expect(store(van.replica)).toContain(last);
+  },
+);
+
 describe('the parts of batches that release 0.6.0 has staged', () => {
   /** The van has merged `k00` from the first page, and has stored the part on `k01`. */
   function upgraded(isComplete) {

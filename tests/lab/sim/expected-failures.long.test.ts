@@ -41,17 +41,6 @@ test('seed 9901410 ends without agreement', async () => {
   expect(await violatedBy('--seed 9901410 --progress')).toEqual([expect.stringMatching(/^no-agreement/), 'deletes']);
 });
 
-// The sender is gone, and the receiver loses its power every six minutes, shortly after its only compaction of each run. The
-// horizon counts stored uptime, so the write appears after 1.5 to 2 horizons. The check allows 1.25.
-test('seed 12200375 shows a hidden write late', async () => {
-  expect(await violatedBy('--seed 12200375 --progress')).toEqual(['write-stays-hidden-beyond-the-horizon']);
-});
-
-// The same violation as that of seed 12200375. Its cause is not confirmed.
-test('seed 12220683 hides a write beyond the horizon', async () => {
-  expect(await violatedBy('--seed 12220683 --progress')).toEqual(['write-stays-hidden-beyond-the-horizon']);
-});
-
 // A replica discards a peer's page while another peer's snapshot is arriving. The check counts its writes as stored.
 test.each([12220495, 12221738])('seed %i has no notice for a discarded page', async (seed) => {
   expect(await violatedBy(`--seed ${seed} --progress`)).toEqual(['a-stuck-transfer-has-no-notice']);

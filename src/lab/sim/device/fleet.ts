@@ -41,6 +41,8 @@ export class Fleet {
   readonly #names = new Map<number | string, string>();
   /** The names of the writes of ordinary clients, in the order of their client times. */
   readonly #direct: string[] = [];
+  /** For each of these clients, the accept time of its last write. Its next must follow that, also on a new disk. */
+  readonly #lastAccepted = new Map<ClientId, number>();
 
   constructor(plan: Plan, network: ReplicaNetwork, machines: ReadonlyMap<string, SimMachine>) {
     this.#plan = plan;
@@ -114,12 +116,16 @@ export class Fleet {
     const operations = operationsOf(action);
     const parts = operations.map(([key, operation]) => ({ key, operation: fromWire(operation) }));
     this.#machines.get(by)?.ask((driver) => {
-      const head = { client: `at-${by}` as ClientId, clientTime: this.#direct.push(write), after: 0, needs: null };
+      const client = `at-${by}` as ClientId;
+      const after = this.#lastAccepted.get(client) ?? 0;
+      const head = { client, clientTime: this.#direct.push(write), after, needs: null };
       recorder.history({ type: 'deviceWrite', at: recorder.now, write, by, parts: operations.map(recordedPart) });
       driver.write(parts.length === 1 && parts[0] ? { ...head, ...parts[0] } : { ...head, parts }, (outcome) => {
         const isAccepted = outcome.ok && outcome.value.kind === 'accepted';
         recorder.operations[isAccepted ? 'accepted' : 'unknown'] += 1;
-        if (isAccepted) recorder.history({ type: 'deviceResult', at: recorder.now, write, outcome: 'resolved' });
+        if (!isAccepted) return;
+        this.#lastAccepted.set(client, outcome.value.stamp.acceptTime);
+        recorder.history({ type: 'deviceResult', at: recorder.now, write, outcome: 'resolved' });
       });
     });
   }

@@ -111,6 +111,7 @@ describe.skipIf(!hasChromium)('the playground', () => {
 
   test('shows the schedule that breaks a script once its guarantee is off', async () => {
     const { page, read } = await open();
+    await page.setViewportSize({ width: 1440, height: 860 });
     expect(await read('lesson')).toMatch(/6\. Read-your-writes.*Try:/s);
     await page.click('#explore');
     expect(await read('summary')).toContain('passes under 200 schedules');
@@ -119,6 +120,7 @@ describe.skipIf(!hasChromium)('the playground', () => {
     expect(await read('current')).toBe('After line 15: get ana table-1');
     expect(await read('diagram')).toContain('added by the schedule');
     expect(await read('problems')).toContain('ana does not read its own write of line 8');
+    if (PICTURES !== undefined) await page.screenshot({ path: `${PICTURES}/playground.png` });
     await audit(page, 'broken');
     await page.click('#replay');
     expect(await read('problems')).toContain('+ table-1:espresso');

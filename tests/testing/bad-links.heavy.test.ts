@@ -70,6 +70,40 @@ describe.each(['replica', 'device'])('a %s', (kind) => {
     expect(await countAt(van)).toBe(2);
   });
 
+  it.each([
+    ['keeps running', 1_000],
+    ['keeps running', 6_000],
+    ['restarts', 1_000],
+    ['restarts', 6_000],
+  ])('adds up visits of 16 kB if it %s with values of %i bytes', async (story, bytes) => {
+    const products = (await officeWith(0)).session().collection('product/');
+    const stock = new Map();
+    const put = (i, letter) => products.put(`${i}`, stock.set(`${i}`, letter.repeat(bytes)).get(`${i}`));
+    for (let i = 100; i < 160; i += 2) await put(i, 'a');
+    let van = await NODES[kind]();
+    cluster.setLink(van, { bytesPerSecond: 2_000, delayMs: 100 });
+    /** Each visit must bring 4 kB of the stock. */
+    const visit = async () => {
+      for (let brought = 0; brought < stock.size * bytes; brought += 4_000) {
+        cluster.heal();
+        if (story !== 'keeps running') van = await cluster.restart(van);
+        await cluster.advance(8_000);
+        cluster.partition(van);
+        await cluster.advance(31_000);
+      }
+      const shown = await ('session' in van ? van.session() : van).collection('product/').scan().toArray();
+      expect(new Map(shown.map(({ key, value }) => [key, value]))).toEqual(stock);
+    };
+    await visit();
+
+    // New, changed and deleted products lie among those that the van has.
+    for (let i = 100; i < 160; i++) {
+      if (i % 2 === 1 || i % 6 === 0) await put(i, 'b');
+      else if (i % 6 === 2 && stock.delete(`${i}`)) await products.delete(`${i}`);
+    }
+    await visit();
+  });
+
   it('keeps receiving throughout a long advance, and at full speed once the link is good', async () => {
     const office = await officeWith(0);
     const van = await NODES[kind]();
@@ -87,6 +121,25 @@ describe.each(['replica', 'device'])('a %s', (kind) => {
     expect(await secondsOf(cluster.converge)).toBeLessThan(5);
     expect(await countAt(van)).toBe(800);
   });
+});
+
+it('repeats few of the values that a device has, however often its download is cut', async () => {
+  const products = (await officeWith(0)).session().collection('product/');
+  for (let i = 200; i < 400; i++) await products.put(`${i}`, 'x'.repeat(6_000));
+  const van = await NODES.device();
+  await cluster.converge();
+  cluster.partition(van);
+  for (let i = 100; i < 110; i++) await products.put(`${i}`, 'x'.repeat(6_000));
+
+  // Each visit carries two values. The ten new ones share a range with 16 others.
+  cluster.setLink(van, { bytesPerSecond: 2_000, delayMs: 100 });
+  for (let visit = 0; visit < 26; visit++) {
+    cluster.heal();
+    await cluster.advance(9_000);
+    cluster.partition(van);
+    await cluster.advance(31_000);
+  }
+  expect(await countAt(van)).toBe(210);
 });
 
 it("shares a node's link among its connections, and leaves others alone", async () => {

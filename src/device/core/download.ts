@@ -13,9 +13,11 @@ import { remembered } from './writers.js';
 
 /** The maximum size of the changes from one state to the next, which stay in memory until they are complete. */
 const STATE_BYTES_MAX = 512 * 1024 * 1024;
-/** After an interruption, a download of this size is continued by a comparison. A smaller one starts again. */
-const CONTINUED_BYTES_MIN = 32 * 1024;
-/** An incomplete download is stored after this many further bytes, or after the smaller size and this time. */
+/** A download of this size reports its progress, and is worth a comparison of any size. */
+const LARGE_BYTES = 32 * 1024;
+/** The approximate size of a comparison, for each stored page of keys. */
+const COMPARED_PAGE_BYTES = 1_024;
+/** An incomplete download is stored after this many further bytes, or after `#repeatedBytesMax` and this time. */
 const UNSAVED_BYTES_MAX = 512 * 1024;
 const UNSAVED_MS_MAX = 1_000;
 /** A comparison has ranges of at least this many keys, and at most this total length. */
@@ -41,6 +43,8 @@ export class Download {
   #version = '';
   #changes = new Map<string, Change>();
   #bytes = 0;
+  /** The key of the last change that has arrived. */
+  #lastKey = '';
   #lost: WireConflict[] = [];
   /** Those of the states that were not stored count too, since a server reports each change of a problem once. */
   #ends: StateEnd[] = [];
@@ -61,7 +65,7 @@ export class Download {
 
   /** Null unless a large state is incomplete. */
   get progress(): DownloadProgress | null {
-    if (!this.isCurrent || this.#bytes < CONTINUED_BYTES_MIN) return null;
+    if (!this.isCurrent || this.#bytes < LARGE_BYTES) return null;
     const keys = this.#changes.size;
     return { keys, bytes: this.#bytes, totalKeys: this.#total === null ? null : Math.max(this.#total, keys) };
   }
@@ -71,9 +75,17 @@ export class Download {
     return this.#version === `${this.#store.meta.store} ${this.#store.meta.version}`;
   }
 
+  /**
+   * An interrupted download is continued by a comparison. Up to this size it starts again, which costs less. A fixed size
+   * would stop a device whose visits each carry less.
+   */
+  get #repeatedBytesMax(): number {
+    return Math.min(LARGE_BYTES, COMPARED_PAGE_BYTES * this.#store.pages.names.length);
+  }
+
   /** Builds the request of a new connection. */
   *request(): Task<SyncRequest> {
-    if (!this.isCurrent || this.#bytes < CONTINUED_BYTES_MIN) {
+    if (!this.isCurrent || this.#bytes <= this.#repeatedBytesMax) {
       this.#reset(this.#mustCompare && this.isCurrent);
       // The comparison verifies these changes, so it does not matter which tab has stored them, or in which order.
       for (const changes of yield* this.#store.readPartial()) this.#add(changes);
@@ -84,7 +96,7 @@ export class Download {
     this.#unsaved.since = this.#clock.now();
     return yield* this.#store.read(() => {
       const { follow, loaded, cursor } = this.#store.meta;
-      this.#ranges = this.#mustCompare || this.#bytes > 0 ? rangesOf(this.#entries()) : undefined;
+      this.#ranges = this.#mustCompare || this.#bytes > 0 ? rangesOf(this.#entries(), this.#lastKey) : undefined;
       const wrote = this.#wroteOutside(loaded);
       const losses = listedLosses(this.#store);
       return {
@@ -113,11 +125,13 @@ export class Download {
   *take({ changes, differing = [], unchanged, lost = [], total, end }: StatePage): Task<boolean> {
     this.#total = total ?? this.#total;
     const ranges = this.#ranges;
+    const dropped: Change[] = [];
     if (differing.length > 0 && ranges !== undefined) {
       const positions = new Set(differing);
       const entries = yield* this.#store.read(() => this.#entries());
-      for (const [key] of entries) if (positions.has(positionOf(ranges, key))) this.#changes.set(key, [key]);
+      for (const [key] of entries) if (positions.has(positionOf(ranges, key))) dropped.push([key]);
     }
+    for (const change of dropped) this.#changes.set(change[0], change);
     this.#add(changes);
     this.#lost.push(...lost);
     if (end !== undefined) this.#ends.push(end);
@@ -127,7 +141,8 @@ export class Download {
       const message = `the followed prefixes hold more than ${STATE_BYTES_MAX} bytes`;
       throw new BaristaError('ERR_FRAME_TOO_LARGE', message, { advice: 'Follow narrower prefixes.' });
     }
-    if (end === undefined) yield* this.#save(changes);
+    // Without the dropped keys, a range with a delete would differ again after each restart.
+    if (end === undefined) yield* this.#save([...dropped, ...changes]);
     if (unchanged === undefined) return true;
     const own = yield* this.#store.read(() => this.#store.pages.digestWithout(this.#changes));
     this.#mustCompare ||= own !== unchanged;
@@ -189,6 +204,7 @@ export class Download {
       const earlier = this.#changes.get(change[0]);
       this.#bytes += sizeOf(change) - (earlier === undefined || earlier.length === 1 ? 0 : sizeOf(earlier));
       this.#changes.set(change[0], change);
+      this.#lastKey = change[0];
     }
   }
 
@@ -202,7 +218,7 @@ export class Download {
       unsaved.bytes += sizeOf(change);
     }
     const isDue = Math.abs(now - unsaved.since) >= UNSAVED_MS_MAX;
-    if (unsaved.bytes < (isDue ? CONTINUED_BYTES_MIN : UNSAVED_BYTES_MAX)) return;
+    if (unsaved.bytes <= (isDue ? this.#repeatedBytesMax : UNSAVED_BYTES_MAX)) return;
     this.#unsaved = { changes: [], bytes: 0, since: now };
     try {
       yield* this.#store.update(() => (this.isCurrent ? { meta: {}, partial: unsaved.changes } : null));
@@ -268,22 +284,30 @@ function pick<T extends object>(meta: T, like: Partial<T>): Partial<T> {
   return Object.fromEntries(Object.keys(like).map((name) => [name, meta[name as keyof T]])) as Partial<T>;
 }
 
-/** Divides sorted entries into ranges. The last one is empty, so that an interrupted download continues there. */
+/**
+ * Divides sorted entries into ranges. An empty one follows the last key, and the key `stoppedAt`. An interrupted download
+ * continues there, and repeats neither the keys before it nor those after it.
+ */
 function rangesOf(
   entries: readonly Entry[],
-  size = Math.max(RANGE_KEYS_MIN, Math.ceil(entries.length / RANGES_MAX)),
+  stoppedAt: string,
+  // The stop and the end add three ranges, and a server takes two more than the maximum.
+  size = Math.max(RANGE_KEYS_MIN, Math.ceil(entries.length / (RANGES_MAX - 1))),
 ): Ranges {
   const ranges: [string, number][] = [['', 0]];
   let length = 0;
+  const begin = (from: string): void => {
+    if (from === ranges.at(-1)?.[0]) return;
+    ranges.push([from, 0]);
+    length += from.length + 20;
+  };
   for (const [i, entry] of entries.entries()) {
-    if (i > 0 && i % size === 0) {
-      ranges.push([entry[0], 0]);
-      length += entry[0].length + 20;
-    }
     const range = ranges.at(-1) as [string, number];
     range[1] = withDigest(range[1], digestOf(entry));
+    const next = entries[i + 1];
+    const isStop = !next || entry[0] === stoppedAt;
+    if (isStop) begin(`${entry[0]}\0`);
+    if (next && (isStop || (i + 1) % size === 0)) begin(next[0]);
   }
-  if (length > RANGES_LENGTH_MAX) return rangesOf(entries, 2 * size);
-  const last = entries.at(-1);
-  return last === undefined ? ranges : [...ranges, [`${last[0]}\0`, 0]];
+  return length > RANGES_LENGTH_MAX ? rangesOf(entries, stoppedAt, 2 * size) : ranges;
 }

@@ -7,8 +7,8 @@ import * as inNode from '../../../src/device/node/library.js';
 import { openReplica } from '../../../src/server/library.js';
 import { memoryStorage } from '../memory-storage.js';
 
-/** Catches unintended growth, with 5 % of room. `npm run bench -- devices` compares the size with PouchDB's. */
-const GZIPPED_BYTES_MAX = 54_400;
+/** Catches unintended growth. `npm run bench -- devices` compares the size with PouchDB's. */
+const GZIPPED_BYTES_MAX = 54_500;
 
 async function bundled(contents, options = {}) {
   const stdin = { contents, resolveDir: fileURLToPath(new URL('../../..', import.meta.url)) };

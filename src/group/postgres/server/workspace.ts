@@ -12,7 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
+import { resolve as absolute, basename, join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { BaristaError, messageOf } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
@@ -56,7 +56,7 @@ const HIDDEN_FROM_TOOLS: readonly RegExp[] = [...HIDDEN_FROM_SERVER, /^PG/];
 export class Workspace {
   /** The binaries in use. Their version follows that of the data. */
   installation: Installation;
-  /** Holds the data directory and Barista's files about it. */
+  /** Holds the data directory and Barista's files about it. It is absolute, because PostgreSQL's programs run in `/`. */
   readonly folder: string;
   /** The same folder, as PostgreSQL's programs must name it. */
   readonly childPath: string;
@@ -74,7 +74,7 @@ export class Workspace {
     this.installation = installation;
     this.#log = log;
     this.sockets = temporaryFolder(SOCKETS_PREFIX);
-    this.folder = dataDir === null ? temporaryFolder('barista-data-') : join(dataDir, 'postgres');
+    this.folder = dataDir === null ? temporaryFolder('barista-data-') : absolute(dataDir, 'postgres');
     this.stampFile = join(dataDir ?? this.folder, 'postgres.stamp');
     const temporary = dataDir === null ? [this.sockets, this.folder] : [this.sockets];
     this.#watchdog = spawn('/bin/sh', ['-c', WATCHDOG, 'sh', ...temporary], {

@@ -219,6 +219,38 @@ test.each([
   },
 );
 
+describe('a first sync that release 0.6.0 left unfinished', () => {
+  function upgraded() {
+    const sites = new Sites();
+    const [office] = sites.cluster('office');
+    for (const key of KEYS) office.write(key, put('sold'));
+    const till = new Site(sites, 'till');
+    till.pullSome(office, 2);
+
+    const { compaction, ...state } = till.storage.loadState();
+    const { snapshots: _, unfinished, firstSync: __, ...earlier } = compaction;
+    const [{ received, target }] = unfinished;
+    till.storage.saveState({ ...state, resume: { received, target }, compaction: earlier });
+    till.restart();
+    return { sites, office, till };
+  }
+
+  test('does not pass for an empty store, and ends with the next pull', () => {
+    const { office, till } = upgraded();
+    expect(till.replica.status.isCatchingUp).toBe(true);
+    expect(till.replica.read({ key: 'k00', needs: null }, till.now)).toMatchObject({ code: 'ERR_BEHIND' });
+    till.pull(office);
+    expect([till.get('k11'), till.get('other'), till.replica.status.isCatchingUp]).toEqual(['sold', 'absent', false]);
+  });
+
+  test('shows what has arrived once its sender is retired', () => {
+    const { sites, office, till } = upgraded();
+    till.retire(office);
+    sites.run([till]);
+    expect([till.get('k01'), till.get('k02')]).toEqual(['sold', 'absent']);
+  });
+});
+
 describe('the parts of batches that release 0.6.0 has staged', () => {
   /** The van has merged `k00` from the first page, and has stored the part on `k01`. */
   function upgraded(isComplete) {

@@ -93,7 +93,7 @@ async function heldAmong(hub: HubCalls, entries: readonly Entry[]): Promise<read
     } catch (thrown) {
       const error = toBaristaError(thrown);
       if (error.code === 'ERR_PROTOCOL')
-        throw withExtraAdvice(error, 'Workers of release 0.6.0 cannot confirm values.');
+        throw withExtraAdvice(error, 'Workers of release 0.6.0 cannot confirm values: upgrade them.');
       // The next attempt goes to the next worker.
       if (error.code !== 'ERR_CONN') throw error;
       if (attempt >= ATTEMPTS_MIN && monotonicMs() > end)

@@ -41,7 +41,9 @@ export async function handleDrop(request: ClientRequest, { range, flags }: DropT
   const summary = (): string => `${verb} ${counted(dropped.count, 'key')}`;
   const { kept } = await dropArchived(client, hub, range, note)
     .catch((thrown) => {
-      throw thrown instanceof BaristaError ? withExtraAdvice(thrown, `Until then, the command ${summary()}.`) : thrown;
+      throw thrown instanceof BaristaError
+        ? withExtraAdvice(thrown, `Before this failure, the command ${summary()}.`)
+        : thrown;
     })
     .finally(() => hub.close());
 

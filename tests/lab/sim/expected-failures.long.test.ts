@@ -1,8 +1,13 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
+import { THINK_MS } from '../../../src/lab/sim/faults.js';
+import { generatePlan } from '../../../src/lab/sim/generate.js';
+import { DeterminismChecker } from '../../../src/lab/sim/merging.js';
+import { checkPlan } from '../../../src/lab/sim/verdict.js';
 import { CLI } from '../../support/barista.js';
 
 /*
@@ -46,9 +51,28 @@ test.each([12220495, 12221738])('seed %i has no notice for a discarded page', as
   expect(await violatedBy(`--seed ${seed} --progress`)).toEqual(['a-stuck-transfer-has-no-notice']);
 });
 
-// Skipped, because the run does not end within 30 minutes. Its log keeps many merges that read other keys. The small cache
-// holds only three of their reads, so each lookup replays the earlier merges, as does each judgement of a key's conflicts
-// (`Dependencies.under`). With a cache of 16 MB, the run passes in about 5 minutes.
-test.skip('seed 360866684 ends', { timeout: 1_800_000 }, async () => {
-  expect(await violatedBy('--seed 360866684 --small-limits --clients 8 --hours 0.2')).toEqual([]);
+// With `--small-limits --clients 8 --hours 0.2`, the run does not end within 30 minutes, so this test counts its work instead.
+// Its log keeps many merges that read other keys. The small cache holds only three of their reads, so each lookup replays the
+// earlier merges, as does each judgement of a key's conflicts (`Dependencies.under`). With the cache of a server, the first
+// five minutes take about 35,000 merges, and the whole run passes.
+test('seed 360866684 repeats merges whose reads overflow the cache', { timeout: 1_800_000 }, () => {
+  let merges = 0;
+  class Counting extends DeterminismChecker {
+    override find(name) {
+      const merge = super.find(name);
+      if (merge === undefined) return undefined;
+      return (call) => {
+        merges += 1;
+        return merge(call);
+      };
+    }
+  }
+  const onMinute = (ms) => {
+    if (ms >= 5 * 60_000) throw new Error('stopped');
+  };
+  const world = { replicas: 5, clients: 8, hours: 0.2, thinkMs: THINK_MS };
+  const plan = generatePlan(360866684, { ...world, faults: 'all', limits: 'small' });
+  const { violations } = checkPlan(plan, { checksum: (bytes) => crc32(bytes), procedures: new Counting(), onMinute });
+  expect(violations.map(({ check }) => check)).toEqual(['stopped']);
+  expect(merges).toBeGreaterThan(100_000);
 });

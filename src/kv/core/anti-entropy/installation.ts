@@ -76,8 +76,8 @@ export class Installation<Op, Value> {
     const { staging, firstSync, senders, save } = this.#parts;
     this.dropUnneeded();
     for (const transfer of this.#interrupted) {
-      if (senders.isLost(transfer.from, transfer.arrivedAt)) staging.abandon(transfer);
-      // This also stores the uptime, which the wait counts. An idle replica would lose it with every power cut.
+      if (!senders.isLost(transfer.from, transfer.arrivedAt)) continue;
+      staging.abandon(transfer);
       save();
     }
     const begun = firstSync.state?.begun;

@@ -362,6 +362,8 @@ export class OperatorCluster {
   #compact(machine: Machine, steps: number): void {
     for (let left = steps; left > 0 && machine.replica.compact(this.now + machine.skewMs); left--)
       if (this.world.trailBytesMax) this.#noteCompacted(machine);
+    // Compaction may abandon a snapshot, which a driver then installs. Within a story, that waits for the next pull.
+    if (steps === Number.POSITIVE_INFINITY) while (machine.replica.install(this.now + machine.skewMs));
     this.#noteCompacted(machine);
   }
 

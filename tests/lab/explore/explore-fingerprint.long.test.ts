@@ -18,8 +18,12 @@ import type { WorldOptions } from '../../../src/lab/explore/world.js';
 const DERIVED = new Set(['#view', '#inView', '#newest', '#viewName', '#madeFromSeen', '#madeFromRetired']);
 /** What the storage holds is compared through its port. */
 const NOT_OF_THE_CORE = new Set(['#storage', 'storage', '#machine', 'machine', '#order', 'order', 'rules', 'terms']);
-/** Read only to correct a hybrid clock. The search uses logical clocks. */
-const UNUSED = new Set(['#compactedElsewhere']);
+const UNUSED = new Set([
+  // Read only to correct a hybrid clock. The search uses logical clocks.
+  '#compactedElsewhere',
+  // Matters only for stored milestones. No log of the search reaches the 4 kB of the first.
+  '#currentAt',
+]);
 
 const inspector = new Inspector();
 inspector.connect();

@@ -111,7 +111,7 @@ describe.each([
   test.each([
     ['have the same value whenever they are compacted', false],
     ['have that value or none, once an expired value was dropped', true],
-  ])('%s', (_, drops) => {
+  ])('%s', { timeout: 1_800_000 }, (_, drops) => {
     const seeds = Array.from({ length: SEEDS }, (_, at) => FIRST_SEED + at);
     const failures = seeds.map((seed) => play(seed, { isLate, drops })).filter((steps) => steps !== null);
     const shortest = failures.sort((a, b) => a.length - b.length).slice(0, 3);

@@ -291,6 +291,9 @@ export class World {
     // A write is compared with the base of its key when it arrives, before it is claimed.
     const isEarly = (key) =>
       replica.status.base > 0 && [...replica.log(null)].some((it) => it.key === key && !seen.includes(it));
+    // A base may no longer show the put whose record a device's patch has revived. The accepting server must list that.
+    const isLateElsewhere = (rule, { origin }) =>
+      rule === 'late' && replica.status.base > 0 && origin !== replica.origin;
     for (const key of ['k', 'l'].filter((it) => !isEarly(it))) {
       const losers = findLosers(
         null,
@@ -299,6 +302,9 @@ export class World {
       );
       const whole = losers
         .filter(({ write }) => this.#isExact(key, write))
+        .filter(
+          (it) => !(this.#losesToItself(it) || isLateElsewhere(it.rule, it.write)) || listed.has(nameWrite(it.write)),
+        )
         .map(({ write }) => nameWrite(write))
         .filter((name) => !dismissals.has(name) && (listed.has(name) || !this.mayHaveDropped(name)));
       // A compacted patch stays listed if its device replaces only the fields that its compacted patches had left.
@@ -320,6 +326,7 @@ export class World {
     }
     for (const [name, [conflict, vector]] of this.#final) {
       const mayBeGone = dismissals.has(name) || this.#isReplacedByDevice(conflict) || this.mayHaveDropped(name);
+      if (isLateElsewhere(conflict.rule, conflict.lost.stamp)) continue;
       if (seen.dominates(vector) && !mayBeGone) expect(listed, 'a stable conflict stays').toContain(name);
     }
     const isStable = (named) => named === null || replica.reader.stateOf(named.stamp, NOTHING_HEARD).stable;
@@ -359,6 +366,12 @@ export class World {
       writes.some((it) => it.client === first.client && order(first, it) < 0 && yieldsTo(it, first, rules));
     const mayExpire = !kvMachine.isBlind(operation) && writes.some((it) => it.operation.expires !== undefined);
     return late.some((it) => hasRetry(it) || (mayExpire && order(it, lost.stamp) < 0));
+  }
+
+  /** True for a device's patch that its own later write has overwritten. A listing omits that, if the key holds a document. */
+  #losesToItself({ write, winner }): boolean {
+    const isOwn = winner?.client === write.client && order(winner.stamp, write) > 0;
+    return isOwn && this.#madeWith.has(nameWrite(write)) && kvMachine.isPatch(write.operation);
   }
 
   /** True if the loser is a device's, and that wrote the key again before it had seen the winner. */

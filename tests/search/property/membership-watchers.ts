@@ -39,14 +39,14 @@ class Watcher {
   }
 
   /** Asks a replica for the next changes, and takes some or all of them. Returns what is wrong; null if nothing is. */
-  ask(node: Node, now: number): { readonly wrong: string | null; readonly isAtEnd: boolean } {
+  ask(node: Node, now: number): { readonly wrong: string | null; readonly isAtEnd: boolean; readonly lacks?: true } {
     const changesMax = 1 + this.#random.below(5);
     const from = { kind: 'cursor', cursor: this.#travelled() } as const;
     const request = { prefix: this.#prefix, from, needs: null, changesMax, budgetMs: 0, name: null };
     const reply = node.replica.reader.watch(request, now);
     if (reply.kind === 'missing') return { wrong: null, isAtEnd: false };
     // It continues once the replica has the procedure.
-    if (reply.kind === 'refused' && reply.code === 'ERR_PROCEDURE') return { wrong: null, isAtEnd: false };
+    if (reply.kind === 'refused' && reply.code === 'ERR_PROCEDURE') return { wrong: null, isAtEnd: false, lacks: true };
     if (reply.kind === 'refused') {
       // No tombstone is dropped in these histories, so compaction alone ends only a watch of merges that read other keys,
       // or one within the first batch of a logical clock.
@@ -71,8 +71,10 @@ class Watcher {
     if (reply.kind !== 'changes') throw new Error(reply.kind);
     for (let steps = 0; ; steps++) {
       if (steps > STEPS_MAX) throw new Error('a watch from the start does not end');
-      const { wrong, isAtEnd } = this.ask(node, now);
+      const { wrong, isAtEnd, lacks } = this.ask(node, now);
       if (wrong !== null) throw new Error(wrong);
+      // After a restart, the status names a missing procedure only once a read or compaction has met it.
+      if (lacks) return this.#restart();
       if (isAtEnd) break;
     }
     this.#cursor = reply.cursor;

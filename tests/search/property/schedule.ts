@@ -101,7 +101,7 @@ export function runSchedule(
     }
     const dice = random.below(10);
     if (dice < 3) wrong = accept(node, reader, key, accepted);
-    else if (dice < 5) wrong = read(node, reader, key);
+    else if (dice < 5) wrong = read(node, reader, key, accepted);
     else if (dice < 9) {
       const peer = pick(random, nodes);
       const writesMax = 1 + random.below(2);
@@ -160,10 +160,16 @@ function accept(node: Node, reader: Reader, key: string, accepted: Write<KvOpera
   return checkTimes(node);
 }
 
-function read(node: Node, reader: Reader, key: string): string | null {
+function read(node: Node, reader: Reader, key: string, accepted: readonly Write<KvOperation>[]): string | null {
   const reply = node.replica.read(reader.session.read(key), 0);
   if (reply.kind === 'missing') return null;
-  if (reply.kind === 'refused') return reply.message;
+  if (reply.kind === 'refused') {
+    // During its first sync, a replica does not call a key absent. It must lack some write, and show none on this key.
+    const seen = node.replica.seen();
+    const shown = accepted.filter((write) => seen.includes(write));
+    const isUnsure = shown.length < accepted.length && !shown.some((write) => write.key === key);
+    return reply.code === 'ERR_BEHIND' && isUnsure ? null : reply.message;
+  }
   const last = reader.last.get(key);
   if (reply.kind === 'absent') return last === undefined ? null : `${name(last)} of ${key} was lost from sight`;
   if (last !== undefined && order(reply.stamp, last) < 0)

@@ -44,6 +44,11 @@ test.each(MIXES.filter((_, i) => isLong || i !== 1))(
   },
 );
 
+test('a watch waits for a procedure that the status does not name yet', () => {
+  const watchers = new Watchers(seededRandom(470104154), ['', 'm', 'm1', 'n'], true);
+  expect(runMembership(470104147, 'hybrid', { watchers, operations: true, across: true, batches: false })).toBeNull();
+});
+
 /** These do not depend on the order in which writes are compacted. */
 const ORDERLESS = ['puts', 'deletes', 'counter', 'tags'];
 /** Every kind of key but `mixed`, where a late put that expires can leave no trace: a known issue. */

@@ -8,7 +8,7 @@ import { batch, NO_WRITES, type PackedWrite, packed, packedWrites, page, standin
 import { manyEntries } from './collections.js';
 import { type AskedPull, replyFrame } from './fake-peer.js';
 import { LARGE_KEY, SPECIAL_NAMES, TARGET_ID } from './target.js';
-import { bool, entry, type Fields, i32, i64, list, origin, struct, text, vector } from './values.js';
+import { bool, entry, type Fields, i32, list, origin, struct, text, vector } from './values.js';
 
 /** An invalid reply to a pull, and the code that the pull fails with. */
 export interface BadBatch {
@@ -356,7 +356,6 @@ export const LIES: readonly BadBatch[] = [
   batchWith('with a vector at 2^53 - 1', 'ERR_CLOCK_DRIFT', (peer) => ({
     4: vector(entry(peer, Number.MAX_SAFE_INTEGER)),
   })),
-  batchWith('of another time, left', 'ERR_PROTOCOL', () => ({ 8: i64(-1) })),
   batchWith('with a report of 65,537', 'ERR_PROTOCOL', () => ({
     9: struct({ 1: list(WireType.struct, [], 65_537), 2: list(WireType.struct, []) }),
   })),

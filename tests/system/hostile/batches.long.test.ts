@@ -4,7 +4,7 @@ import { type BadBatch, GOOD_WRITE, LIES, PACKED, REPLIES } from './bad-batches.
 import { batch, packed, packedWrites, timeIn } from './batches.js';
 import { type AskedPull, FakePeer, replyFrame } from './fake-peer.js';
 import { type Dump, Target } from './target.js';
-import { entry, vector } from './values.js';
+import { entry, i64, vector } from './values.js';
 
 /*
  * A real replica pulls from peers that send invalid replies. The pull fails with its code, nothing of the reply is
@@ -90,4 +90,8 @@ test('a valid batch is accepted', async () => {
   onTestFinished(async () => {
     before = await target.dump();
   });
+});
+
+test('a negative estimate of the remaining writes fails no pull', async () => {
+  expect(await pullFrom((peer, asked) => asked.batch(batch(peer, { 8: i64(-1) })))).toBeNull();
 });

@@ -192,7 +192,7 @@ export class LiveReplica {
   #open(): Steps {
     const { open, terms, lives: hasCopies } = this.#setup;
     const config = { origin: this.#origin, terms, machine: kvMachine, storage: this.#storage, life: this.#life };
-    return open({ ...config, hasCopies });
+    return open({ ...config, hasCopies, hasFirstSync: false });
   }
 
   #id(index: number): ReplicaId {

@@ -101,7 +101,8 @@ function forEachState({ world, states }: Search, visit: (state: Uint32Array) => 
 
 describe('a mistake is found, by a shortest run that shows it', () => {
   const worlds: Readonly<Record<keyof typeof MISTAKES, WorldOptions>> = {
-    'target fixed at the start': world(['put k, put k', 'put k']),
+    // A sender prunes nothing across the target of a transfer, until a restart makes it forget that target.
+    'target fixed at the start': world(['put k, put k', 'put k'], { replicas: 2, faults: 1, faultKinds: ['crash'] }),
     'resumes with any peer': world(['put k, put k', 'put k'], { faults: 1, faultKinds: ['cut'] }),
     'claims origin by origin': world(['put k, put k', 'put k']),
     'prunes before it may claim': world(['put k, put k', 'put k']),

@@ -19,6 +19,8 @@ export interface ReplicaConfig<Op, Value> {
   readonly earliestMs?: number;
   /** False to record no starts, where the data is never copied. Default: true. */
   readonly hasCopies?: boolean;
+  /** False makes a new replica count as whole. A first sync would multiply the states of an exhaustive search by seven. */
+  readonly hasFirstSync?: boolean;
   /** A monotonic clock in milliseconds. Without one, a hybrid clock stops while it is ahead of the time of day. */
   readonly steady?: () => number;
   /** The replica's run number, which grows with each start. */

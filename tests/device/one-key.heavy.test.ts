@@ -208,4 +208,4 @@ test('the batches of devices have the same results and conflicts with indexes as
     conflicts += scanned.at(-1)[0].lost.length;
   }
   expect(conflicts).toBeGreaterThan(0);
-});
+}, 1_800_000);

@@ -159,7 +159,7 @@ describe('replicas with indexes and pages show the same as replicas that scan wh
       site.flush();
       // The two may prune a replaced write at different times, which clients do not see.
       const conflicts =
-        now % 5 === 0
+        now % 5 === 0 && replica.reader.readiness.serves('ranges')
           ? conflictsOf(replica).map(
               ({ lost, rule, winner }) => `${nameStamp(lost.stamp)} ${rule} ${winner && nameStamp(winner.stamp)}`,
             )

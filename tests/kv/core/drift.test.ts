@@ -252,5 +252,24 @@ describe('by default', () => {
       office.pull(old);
       expect(dateOfNext('after')).toBeDefined();
     });
+
+    test('no write gets a date after a restart that precedes the membership of that replica', () => {
+      const sites = Sites.today();
+      const [office] = sites.cluster('office');
+      const old = new Site(sites, 'old');
+      old.boot(2 * MINUTE);
+      old.write('sold', increment(1));
+      const serve = (request, now) => ({ ...old.replica.serve(request, now + old.skewMs), report: null, edition: 4 });
+      expect(office.pull({ now: office.now, replica: { id: old.replica.id, serve } } as Site).kind).toBe('deferred');
+      office.write('sold', increment(1));
+      office.boot(-YEAR);
+      const dateOfNext = (key: string) => {
+        office.write(key, lasting('tea', HOUR));
+        return office.storage.history(key)[0].date;
+      };
+      expect(dateOfNext('alone')).toBeDefined();
+      office.replica.meet(old.replica.origin);
+      expect(dateOfNext('together')).toBeUndefined();
+    });
   });
 });

@@ -129,8 +129,8 @@ test('a put that its lost replica had pruned stays, although the snapshot has no
   office.write('basket', put('old'));
   sites.run([till, office]);
   write('basket', 'tea');
+  office.pull(till);
   write('note', 'first');
-  office.pullSome(till, 1);
   till.compact();
   sites.now += 10 * MINUTE;
   write('basket', 'tea,soup');

@@ -181,6 +181,30 @@ describe('an abandoned snapshot', () => {
     for (let round = 0; round < 3; round++) sites.run([office, van], DAY);
     expect([office.get('k00'), office.get('k01'), office.get('k11')]).toEqual(['11', '1', 'absent']);
   });
+
+  test('counts once at a replica that got it unclaimed from a third, if the disk of its sender then goes back', () => {
+    const sites = new Sites();
+    sites.horizonMs = DAY;
+    const [office, van, depot] = sites.cluster('office', 'van', 'depot');
+    van.write('early', put('1'));
+    sites.exchange(office, van, depot);
+    const disk = van.snapshot();
+    van.restart();
+    for (const key of KEYS) van.write(key, increment(1));
+    office.write('own', put('compacted'));
+    sites.run([van], 2 * DAY);
+    visit(office, van, 4);
+    for (let round = 0; round < 3; round++) sites.run([office], DAY);
+    depot.pull(office);
+    expect(depot.get('k00')).toBe('1');
+    van.revert(disk);
+    van.write('k00', increment(10));
+    // The starts that came with the pages tell the van that its disk went back.
+    for (let round = 0; round < 3; round++) sites.run([depot, van], DAY);
+    expect([depot.get('k00'), van.get('k00'), van.replica.origin]).toEqual(['11', '11', 'van#2']);
+    for (let round = 0; round < 3; round++) sites.run([office, depot, van], DAY);
+    expect([office, depot, van].map((site) => site.get('k00'))).toEqual(['11', '11', '11']);
+  });
 });
 
 test('the hidden writes of a log appear once their sender has a new disk, while a member is away', () => {
@@ -293,6 +317,80 @@ describe('the parts of batches that release 0.6.0 has staged', () => {
     sites.run([van]);
     expect([van.conflicts, records(van)]).toEqual([['k01 inapplicable part'], []]);
   });
+});
+
+test('a snapshot that release 0.6.0 has merged in part is not awaited once its writes have gone with the disks', () => {
+  const { sites, office, van, rest } = away({}, 'depot', 'ship');
+  const [depot, ship] = rest;
+  sites.exchange(office, van, depot, ship);
+  const disks = { ship: ship.snapshot(), office: office.snapshot() };
+  ship.restart();
+  ship.write('a', put('of the ship'));
+  office.pull(ship);
+  for (let round = 0; round < 2; round++) sites.run([office], DAY);
+  const { store: page } = serve(office.replica, van.replica.nextPull('office', LIMITS), office.now);
+  van.storage.setBase('a', page.entries[0]);
+
+  const { compaction, ...state } = van.storage.loadState();
+  const { snapshots: _, unfinished: __, firstSync: ___, ...earlier } = compaction;
+  const awaited = { from: office.replica.origin, vector: page.vector, isBehind: false };
+  van.storage.saveState({ ...state, baseTime: page.time, compaction: { ...earlier, awaited } });
+  van.restart();
+  sites.exchange(van, depot);
+  expect(van.replica.status.isJoining).toBe(true);
+
+  // The van never pulls from the office again.
+  ship.revert(disks.ship);
+  office.revert(disks.office);
+  for (let round = 0; round < 2; round++) {
+    sites.run([office, ship, depot]);
+    sites.run([van, depot]);
+  }
+  expect([van.replica.status.isJoining, depot.get('a')]).toEqual([false, 'of the ship']);
+});
+
+test('a put that an unfinished transfer has delivered is listed when compaction passes it', () => {
+  const sites = new Sites();
+  sites.horizonMs = DAY;
+  const [office, van] = sites.cluster('office', 'van');
+  van.write('k00', put('of the van'));
+  office.write('k00', put('of the office'));
+  for (const key of KEYS.slice(1)) van.write(key, put('of the van'));
+  for (let visits = 0; visits < 4; visits++) {
+    office.pullSome(van, 1);
+    sites.run([office], DAY / 2);
+  }
+  expect(office.storage.base('k00')).not.toBeNull();
+  office.pull(van);
+  expect([office.get('k00'), office.conflicts]).toEqual(['of the office', ['k00 overwritten of the van']]);
+});
+
+test('a transfer begins again if its sender has a logical clock, and its disk goes back', () => {
+  const sites = new Sites({}, { clock: 'logical' });
+  const [office, van] = sites.cluster('office', 'van');
+  van.write('early', put('1'));
+  const disk = van.snapshot();
+  for (const key of KEYS) van.write(key, put('lost'));
+  office.pullSome(van, 1);
+  van.revert(disk);
+  expect([office.pull(van).kind, office.get('early')]).toEqual(['integrated', '1']);
+});
+
+test('no session is served while a snapshot is installed that lacks a put of the log', () => {
+  const sites = new Sites({ tombstonesMax: 0, installBytes: 1 });
+  sites.horizonMs = DAY;
+  const [office, van] = sites.cluster('office', 'van');
+  const stamp = office.write('a', put('deleted'));
+  van.pull(office);
+  office.write('a', DELETE);
+  for (const key of KEYS) office.write(key, put('old'));
+  for (let round = 0; round < 3; round++) sites.run([office], DAY);
+  while (!van.replica.status.isInstalling) visit(van, office, 2);
+  van.replica.install(van.now);
+  const needs = new VersionVector([[stamp.origin, stamp.acceptTime]]);
+  expect(van.replica.read({ key: 'a', needs }, van.now).kind).toBe('missing');
+  van.compact();
+  expect(van.replica.read({ key: 'a', needs }, van.now).kind).toBe('absent');
 });
 
 test('the delete of a present key in an abandoned snapshot is listed, since it may be part of a batch', () => {

@@ -157,6 +157,8 @@ test('a restricted replica still replicates its write after one that it may not 
   const [shore, office, ship] = cluster('shore', 'office', 'ship');
   const first = ship.put('ana', 'ship/log', 'first');
   office.pull(ship);
+  // This pull confirms the first, whose target would keep the write.
+  office.pull(ship);
   office.put('ana', 'ship/log', 'second');
   ship.pull(office);
   shore.pull(ship);

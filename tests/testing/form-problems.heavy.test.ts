@@ -272,6 +272,39 @@ describe.each([2_000, 3_600_000])('with waits of %i ms,', (waitMs) => {
     });
   });
 
+  // Only the second patch loses the timestamp, since it sets that field again. The first then loses its answer.
+  test.each(['whole', 'interrupted'])(
+    'an answer before the last timestamp stays listed once it is overwritten, if its upload was %s',
+    async (upload) => {
+      const { cluster, office, ana, ben, wait, sync } = await site({ roof: '', door: '', updatedAt: 0 }, waitMs);
+      await jobs(ana).merge('1', { door: 'jammed', updatedAt: 1 });
+      // These keep the two patches in different requests.
+      await Promise.all(Array.from({ length: 1_000 }, (_, at) => jobs(ana).put(`other/${at}`, {})));
+      await jobs(ana).merge('1', { roof: 'leaks', updatedAt: 2 });
+      await wait();
+      await office.merge('1', { updatedAt: 3 });
+      await wait();
+      await jobs(ben).merge('1', { door: 'fine', updatedAt: 4 });
+      if (upload === 'interrupted') {
+        cluster.setLink(ana, { bytesPerSecond: 20_000, delayMs: 50 });
+        cluster.partition([ben]);
+        while ((await office.get('1')).door === '') await cluster.advance(20);
+        cluster.partition([ana], [ben]);
+        expect((await office.get('1')).roof).toBe('');
+      } else await sync([ben]);
+      await sync([ana]);
+      await sync();
+      await wait();
+      await office.merge('1', { wall: 'damp' });
+      await cluster.converge();
+      expect([...new Set(fieldsOf(ana.problems).flat())].sort()).toEqual(['/door', '/updatedAt']);
+
+      for (const problem of ana.problems) await problem.retry();
+      await sync();
+      expect(await office.get('1')).toEqual({ roof: 'leaks', door: 'jammed', wall: 'damp', updatedAt: 2 });
+    },
+  );
+
   test.each(['merge', 'put'])('a retry of a %s keeps what later puts have changed, and stores a null', async (save) => {
     const { office, ana, ben, wait, sync } = await site({ roof: 'old', door: '' }, waitMs);
     await jobs(ana)[save]('1', { roof: null, door: 'fine' });

@@ -291,9 +291,8 @@ export class World {
     // A write is compared with the base of its key when it arrives, before it is claimed.
     const isEarly = (key) =>
       replica.status.base > 0 && [...replica.log(null)].some((it) => it.key === key && !seen.includes(it));
-    // A base may no longer show the put whose record a device's patch has revived. The accepting server must list that.
-    const isLateElsewhere = (rule, { origin }) =>
-      rule === 'late' && replica.status.base > 0 && origin !== replica.origin;
+    // A total no longer shows the put whose record a device's patch has revived.
+    const isLateOverTotal = (rule, key) => rule === 'late' && replica.status.base > 0 && this.#hasLeftTrail(key);
     for (const key of ['k', 'l'].filter((it) => !isEarly(it))) {
       const losers = findLosers(
         null,
@@ -302,9 +301,7 @@ export class World {
       );
       const whole = losers
         .filter(({ write }) => this.#isExact(key, write))
-        .filter(
-          (it) => !(this.#losesToItself(it) || isLateElsewhere(it.rule, it.write)) || listed.has(nameWrite(it.write)),
-        )
+        .filter((it) => !(this.#losesToItself(it) || isLateOverTotal(it.rule, key)) || listed.has(nameWrite(it.write)))
         .map(({ write }) => nameWrite(write))
         .filter((name) => !dismissals.has(name) && (listed.has(name) || !this.mayHaveDropped(name)));
       // A compacted patch stays listed if its device replaces only the fields that its compacted patches had left.
@@ -326,7 +323,7 @@ export class World {
     }
     for (const [name, [conflict, vector]] of this.#final) {
       const mayBeGone = dismissals.has(name) || this.#isReplacedByDevice(conflict) || this.mayHaveDropped(name);
-      if (isLateElsewhere(conflict.rule, conflict.lost.stamp)) continue;
+      if (isLateOverTotal(conflict.rule, conflict.key)) continue;
       if (seen.dominates(vector) && !mayBeGone) expect(listed, 'a stable conflict stays').toContain(name);
     }
     const isStable = (named) => named === null || replica.reader.stateOf(named.stamp, NOTHING_HEARD).stable;
@@ -344,14 +341,19 @@ export class World {
    * its put does not name the operations that follow a conflict.
    */
   #isFoldedTotal({ key, operation, winner }): boolean {
+    const isToDevice = winner !== null && this.#madeWith.has(nameWrite({ key, ...winner.stamp }));
+    return kvMachine.isTotal(operation) && isToDevice && this.#hasLeftTrail(key);
+  }
+
+  /** True if the key has a compacted operation that no trail keeps, such as an increment. */
+  #hasLeftTrail(key): boolean {
     const leavesTrail = (it) =>
       it.key === key &&
       this.#old.includes(it) &&
       !kvMachine.isBlind(it.operation) &&
       !kvMachine.isIdempotent(it.operation) &&
       dismissed(it.operation) === null;
-    const isToDevice = winner !== null && this.#madeWith.has(nameWrite({ key, ...winner.stamp }));
-    return kvMachine.isTotal(operation) && isToDevice && [...this.#writes.values()].some(leavesTrail);
+    return [...this.#writes.values()].some(leavesTrail);
   }
 
   /**

@@ -42,7 +42,7 @@ describe('a snapshot', () => {
   test('costs at most a page at each restart, and is hidden until it is whole', () => {
     const { office, van } = away();
     const received = [];
-    while (van.get('k00') === 'absent') {
+    for (let visits = 0; van.get('k00') === 'absent' && visits < KEYS.length; visits++) {
       expect([store(van.replica), many(van, ['own', 'k00']).kind]).toEqual([['own=of the van'], 'values']);
       received.push(...visit(van, office, 2));
       van.restart(HOUR);

@@ -1,4 +1,4 @@
-import { BaristaError } from '../../base/errors.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { MissingReply } from '../../kv/core/messages/missing.js';
 import type { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Session as Needs } from '../../kv/core/sessions/session.js';
@@ -43,19 +43,40 @@ export class SessionRequests {
     // Returning the promise itself would take two more microtasks.
     if (onMissing === 'report' || onMissing === 'try-another') return await this.route.ask(ask, request);
 
-    const until = performance.now() + waitMs;
-    for (let waits = 0; ; waits++) {
-      const reply = await this.route.ask(ask, request);
-      if (!isMissing(reply) || reply.lost === true) return reply;
+    const begunAt = performance.now();
+    const reply = await this.route.ask(ask, request);
+    return isMissing(reply) ? this.#repeat(reply, ask, request, { begunAt, until: begunAt + waitMs }) : reply;
+  }
+
+  /** Waits for the missing writes, and repeats the request. If time runs out, the result is the last refusal, and no timeout. */
+  async #repeat<T extends { readonly kind: string }>(
+    first: T,
+    ask: Ask<T>,
+    request: AskOptions<T>,
+    { begunAt, until }: { readonly begunAt: number; readonly until: number },
+  ): Promise<T> {
+    const { what, deadline, pin, isWrite = false } = request;
+    // A write that times out may have been accepted, so it is repeated only if its reply can arrive in time.
+    const reserveMs = isWrite ? Math.max(2 * (performance.now() - begunAt), REPEAT_MS) : 0;
+    let reply = first;
+    for (let waits = 0; isMissing(reply) && reply.lost !== true; waits++) {
       const leftMs = until - performance.now();
-      if (leftMs <= 0) return reply;
-      deadline.check(what);
-      // A replica may hold the writes, and so end each wait immediately, but still be unable to serve the request. An
-      // embedded one replies within the same turn, so without a pause it would never receive what it needs.
-      if (waits > 0) await pause(what, deadline, Math.min(leftMs, REPEAT_MS));
-      const budgetMs = Math.min(leftMs, deadline.leftMs, SLICE_MS);
-      await this.#waitFor(reply.missing, Math.ceil(budgetMs), deadline, request.pin);
+      if (leftMs <= 0) break;
+      let isWriting = false;
+      try {
+        // A replica may hold the writes, and so end each wait immediately, but still be unable to serve the request. An
+        // embedded one replies within the same turn, so without a pause it would never receive what it needs.
+        if (waits > 0) await pause(what, deadline, Math.min(leftMs, REPEAT_MS));
+        await this.#waitFor(reply.missing, Math.ceil(Math.min(leftMs, deadline.leftMs, SLICE_MS)), deadline, pin);
+        if (deadline.leftMs <= reserveMs) break;
+        isWriting = isWrite;
+        reply = await this.route.ask(ask, request);
+      } catch (thrown) {
+        if (isWriting || toBaristaError(thrown).code !== 'ERR_TIMEOUT') throw thrown;
+        break;
+      }
     }
+    return reply;
   }
 
   #waitFor(needs: VersionVector, budgetMs: number, deadline: Deadline, pin: Pin | undefined): Promise<unknown> {

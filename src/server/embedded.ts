@@ -14,11 +14,13 @@ import type { Group } from '../client/group/group.js';
 import type { LocalSession, LocalSessions } from '../client/query/local-session.js';
 import { Queries } from '../client/query/queries.js';
 import { checkOptions, Deadline, kindName, type OptionNames } from '../client/session/arguments.js';
-import type { SessionOptions } from '../client/session/calls.js';
-import { TIMEOUT_MS } from '../client/session/limits.js';
+import type { CallOptions, SessionOptions } from '../client/session/calls.js';
+import { SLICE_MS, TIMEOUT_MS, TIMEOUT_MS_MAX } from '../client/session/limits.js';
 import { LocalRoute } from '../client/session/local-route.js';
 import { type AnyProcedure, type ProcedureRegistry, ProgramProcedures } from '../client/session/procedures.js';
+import type { Ask } from '../client/session/route.js';
 import { ORDER_NAMES } from '../group/raft/election-policy.js';
+import { FIRST_SYNC_MODES } from '../kv/core/anti-entropy/first-sync.js';
 import type { Status } from '../kv/core/messages/admin.js';
 import type { HistoryKind } from '../kv/core/messages/messages.js';
 import type { TieBreak } from '../kv/core/model/write.js';
@@ -99,6 +101,12 @@ export interface OpenOptions {
    * exceed the time between an upload and the write of its reference. Default: 24 hours.
    */
   readonly attachmentGraceMs?: number;
+  /**
+   * What a new replica does until its first sync has ended. `auto`: once that sync has begun, reads, checks and devices wait for as
+   * long as it moves. `wait`: they wait from the start, also while no peer is reachable. `serve`: nothing waits, and a check may miss a key
+   * that is yet to arrive. Default: auto.
+   */
+  readonly firstSync?: 'auto' | 'wait' | 'serve';
   /** True to open a copy or a restored backup of a data directory. Omit it on later starts. */
   readonly newIncarnation?: boolean;
   /**
@@ -171,6 +179,7 @@ const OPEN_OPTIONS: OptionNames<OpenOptions & JoinOptions> = {
   antiEntropyMs: true,
   heartbeatMs: true,
   attachmentGraceMs: true,
+  firstSync: true,
   newIncarnation: true,
   tls: true,
   discover: true,
@@ -218,6 +227,11 @@ export interface EmbeddedReplica extends LocalSessions, Bundles, AsyncDisposable
    * Rejects if the hub is unreachable, or with ERR_HUB if it does not archive a key. It is safe to call it again.
    */
   dropArchived(options: DropOptions): Promise<Dropped>;
+  /**
+   * Waits until the first sync has ended, so that the replica has been whole. It resolves at once for a replica without peers,
+   * unless `firstSync` is `wait`. Rejects with ERR_TIMEOUT after `timeoutMs`, by default and at most an hour. The sync continues.
+   */
+  waitForFirstSync(options?: Pick<CallOptions, 'timeoutMs' | 'signal'>): Promise<void>;
   /** Returns the replica's identity, replication progress and links. */
   status(): Promise<Status>;
   /**
@@ -304,6 +318,7 @@ export async function embed(
     history: oneOf('history', options.history ?? 'pruned', ['pruned', 'whole']),
     horizonMs: options.horizonMs == null ? options.horizonMs : wholeMs('horizonMs', options.horizonMs, 1),
     maxDriftMs: options.maxDriftMs == null ? options.maxDriftMs : wholeMs('maxDriftMs', options.maxDriftMs, 0),
+    firstSync: oneOf('firstSync', options.firstSync ?? 'auto', FIRST_SYNC_MODES),
     antiEntropyMs: options.antiEntropyMs === null ? null : wholeMs('antiEntropyMs', options.antiEntropyMs ?? 1_000, 1),
     heartbeatMs:
       options.heartbeatMs === undefined ? undefined : wholeMs('heartbeatMs', options.heartbeatMs, 1, 3_600_000),
@@ -401,6 +416,14 @@ class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
       this.#hubLinks.delete(hub);
       hub.close();
     }
+  }
+
+  async waitForFirstSync(options: Pick<CallOptions, 'timeoutMs' | 'signal'> = {}): Promise<void> {
+    checkOptions(options, { timeoutMs: true, signal: true }, 'waitForFirstSync');
+    const how = { what: 'the first sync', deadline: new Deadline(options.timeoutMs ?? TIMEOUT_MS_MAX, options.signal) };
+    const ask: Ask<boolean> = (_connection, leftMs, done) =>
+      this.#replica.driver.awaitFirstSync(Math.ceil(Math.min(leftMs, SLICE_MS)), done);
+    while (!(await this.route.ask(ask, how))) how.deadline.check(how.what);
   }
 
   async status(): Promise<Status> {

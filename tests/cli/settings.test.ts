@@ -155,6 +155,7 @@ test('every option of a replica and of a cluster can be a setting', async () => 
       'barista-sql',
       'barista-sql-json',
       'discover',
+      'first-sync',
       'hub',
       'hub-ca',
       'hub-token-file',

@@ -66,6 +66,16 @@ async function expectReported({ office, depot, resume }) {
   expect(await verify(depot)).toMatchObject({ status: 0, error: '' });
 }
 
+test('status counts the writes that no peer has, and retire says what is missing', async () => {
+  const { till, office } = await shop();
+  expect((await run(['status', '--at', till.at])).out).toMatch(/^unsent 4$/m);
+  expect(JSON.parse((await run(['status', '--json', '--at', till.at])).out).unsent).toBe(4);
+  await till.replica.close();
+  const { status, error } = await run(['retire', 'till', '--at', office.at]);
+  expect([status, error]).toEqual([0, expect.stringContaining('till has about 2 writes that office has not received')]);
+  expect((await run(['retire', 'depot', '--at', office.at])).error).not.toContain('has not received');
+});
+
 test('the writes of an interrupted transfer are reported until it is complete', async () => {
   const stores = await shop();
   const { stamp } = await stores.till.session.get('b');

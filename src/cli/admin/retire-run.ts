@@ -30,6 +30,8 @@ export async function handleRetire(request: ClientRequest, { id }: RetireTask): 
       const member = (await askFleet(replica, timeoutMs).catch(() => [])).find((it) => it.id === id);
       say(`${id} matches the member ${name} of cluster ${status.terms.cluster}${contactOf(member)}`);
       for (const { text } of member?.notices ?? []) say(`notice ${id}: ${text}`);
+      const missing = missingOf(status, id);
+      if (missing !== null) say(missing);
     }
 
     await promised<void>((done) => replica.retire({ id: id as ReplicaId }, timeoutMs, done));
@@ -44,6 +46,15 @@ function otherMembersOf({ origin, seen, retired }: Status): readonly Origin[] {
   const latest = new Map(seen.sorted().map(([member]) => [replicaIdOf(member), member]));
   latest.delete(replicaIdOf(origin));
   return [...latest.values()].filter((member) => !retired.includes(member));
+}
+
+/** Describes the writes of a peer that the replica knows of and lacks; null if it knows of none. */
+function missingOf({ origin, links }: Status, id: string): string | null {
+  const left = links.find(({ peer }) => peer === id)?.backlog?.left ?? 0;
+  if (left === 0) return null;
+  // Without an estimate from the peer, a backlog counts as one write.
+  const writes = left === 1 ? 'at least 1 write' : `about ${left} writes`;
+  return `warning: ${id} has ${writes} that ${replicaIdOf(origin)} has not received. Unless another replica has them, keep its data directory, and start it again to deliver them`;
 }
 
 function contactOf(member: FleetMember | undefined): string {

@@ -1,6 +1,7 @@
 import { type Command, Option } from 'commander';
 import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
+import { FIRST_SYNC_MODES, type FirstSyncMode } from '../../kv/core/anti-entropy/first-sync.js';
 import { LOG_LEVELS } from '../../server/log.js';
 import type { ServerOptions } from '../../server/options.js';
 import { checkMetadr } from '../gateways/metadr-command.js';
@@ -53,6 +54,7 @@ interface Options extends TlsFlags, SiteFlags {
   readonly newIncarnation?: true;
   readonly maxDrift?: number | 'off';
   readonly antiEntropy: number | 'off';
+  readonly firstSync?: FirstSyncMode;
   readonly heartbeat?: number;
   readonly attachmentGrace?: number;
   readonly dataDir?: string;
@@ -94,7 +96,7 @@ const SECTIONS: OptionSections = {
   'Common options:': ['id', 'join', 'data-dir', 'host', 'port', 'peer', 'discover', 'config', 'print-config', 'help'],
   'TLS:': ['tls-'],
   'Cluster settings, the same on every replica:': ['cluster', 'clock', 'tie-break', 'retry-window', 'history'],
-  'Sync:': ['advertise', 'anti-entropy', 'heartbeat', 'max-drift', 'procedures'],
+  'Sync:': ['advertise', 'anti-entropy', 'first-sync', 'heartbeat', 'max-drift', 'procedures'],
   'Storage:': ['memory', 'horizon', 'attachment-grace', 'new-incarnation', 'incarnation'],
   'Monitoring:': ['metrics-', 'log-level', 'json'],
   'Devices and the HTTP API:': ['web', 'web-'],
@@ -158,6 +160,12 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
         '--attachment-grace <duration>',
         'how long the content of an attachment is kept after its last reference is gone (default: 24h)',
         grace,
+      )
+      .addOption(
+        new Option(
+          '--first-sync <mode>',
+          'what a new replica does until it has all data. "auto": reads, checks and devices wait while that sync moves; "wait": they wait from the start; "serve": they never wait (default: auto)',
+        ).argParser(oneOf(FIRST_SYNC_MODES)),
       )
       .option(
         '--heartbeat <duration>',
@@ -301,6 +309,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           antiEntropyMs: options.antiEntropy === 'off' ? null : options.antiEntropy,
           ...(options.updateNotices === undefined ? {} : { updateNotices: options.updateNotices === 'on' }),
           ...(options.clockOffset === undefined ? {} : { clockOffsetMs: options.clockOffset }),
+          firstSync: options.firstSync,
           heartbeatMs: options.heartbeat,
           attachmentGraceMs: options.attachmentGrace,
           dataDir: options.dataDir ?? null,

@@ -10,6 +10,8 @@ import type { Core } from './watch-handler.js';
 const ASKED_MS = 60_000;
 /** A sync is stalled once nothing has arrived for this long while the peer was connected. The slowest link pauses for 33 s. */
 const STALLED_MS = 60_000;
+/** The longest time between two signs of life that counts as contact. It exceeds the longest backoff. */
+const SILENCE_MS_MAX = 45_000;
 /** The most time that one sample counts for, since the clock may step. */
 const SAMPLE_MS_MAX = 30_000;
 
@@ -22,9 +24,14 @@ interface Wait {
   /** How many were hidden then. A transfer that begins again and again does not exceed that. */
   readonly hidden: number;
   readonly claimed: VersionVector;
-  /** How long the peer has been connected since, and the time of the last sample. */
+  /** How long the peer has been connected since, up to its last sign of life. */
   readonly ms: number;
+  /** How long it has seemed connected after that. A peer that leaves does so until its calls time out. */
+  readonly unconfirmedMs: number;
+  /** The time of the last sample, and `Contact.signs` and `Pulls.awaited` then. */
   readonly at: number;
+  readonly signs: number;
+  readonly awaited: string | null;
 }
 
 /** Measures what is left to receive from each peer, and whether any of it arrives. It knows nothing of the causes. */
@@ -40,14 +47,8 @@ export class Backlogs {
       if (lacking === null) continue;
       const last = this.#waits.get(link.peer);
       const hidden = core.status.hiddenFrom(senderFor(core, link));
-      const isStill = last !== undefined && hidden <= last.hidden && last.claimed.dominates(claimed.meet(last.lacking));
-      // A pull waits only while another delivers. If that has no effect, the other's link is reported.
-      const ms =
-        isStill && isConnected(link) && !link.pulls.isWaiting ? Math.min(Math.max(now - last.at, 0), SAMPLE_MS_MAX) : 0;
-      waits.set(
-        link.peer,
-        isStill ? { ...last, ms: last.ms + ms, at: now } : { lacking, hidden, claimed, ms, at: now },
-      );
+      const wait = { lacking, hidden, claimed, ms: 0, unconfirmedMs: 0, ...sampleOf(link, now) };
+      waits.set(link.peer, last !== undefined && isStill(last, wait) ? prolonged(last, link, now) : wait);
     }
     this.#waits = waits;
   }
@@ -55,11 +56,42 @@ export class Backlogs {
   of(core: Core, link: Peer): Backlog {
     const { peer, pulls, contact } = link;
     const hidden = core.status.hiddenFrom(peer);
-    const isLacking = lackingOf(core, link) !== null;
-    const left = isLacking || hidden > 0 ? Math.max(core.status.stagedFrom(peer)?.left ?? pulls.left, 1) : 0;
-    const ms = isLacking ? (this.#waits.get(peer)?.ms ?? 0) : 0;
-    return { left, hidden, arrivedAt: contact.arrivedAt, stalledMs: ms >= STALLED_MS ? Math.round(ms) : 0 };
+    const lacking = lackingOf(core, link);
+    const left = lacking !== null || hidden > 0 ? Math.max(core.status.stagedFrom(peer)?.left ?? pulls.left, 1) : 0;
+    const stalledMs = lacking !== null && isConnected(link) ? this.#stalledMs(core, link, lacking) : 0;
+    return { left, hidden, arrivedAt: contact.arrivedAt, stalledMs };
   }
+
+  #stalledMs(core: Core, link: Peer, lacking: VersionVector): number {
+    const wait = this.#waits.get(link.peer);
+    if (wait === undefined || wait.ms < STALLED_MS) return 0;
+    // Something may have arrived since the last sample.
+    const hidden = core.status.hiddenFrom(senderFor(core, link));
+    return isStill(wait, { lacking, hidden, claimed: core.seen() }) ? Math.round(wait.ms) : 0;
+  }
+}
+
+function sampleOf({ contact, pulls }: Peer, now: number): Pick<Wait, 'at' | 'signs' | 'awaited'> {
+  return { at: now, signs: contact.signs, awaited: pulls.awaited };
+}
+
+/** True if none of the awaited writes has arrived, and the peer still has some. It may have lost its disk. */
+function isStill(wait: Wait, { lacking, hidden, claimed }: Pick<Wait, 'lacking' | 'hidden' | 'claimed'>): boolean {
+  const isOffered = !claimed.dominates(lacking.meet(wait.lacking));
+  return isOffered && hidden <= wait.hidden && wait.claimed.dominates(claimed.meet(wait.lacking));
+}
+
+/** Adds the time since the last sample to a wait. */
+function prolonged(wait: Wait, link: Peer, now: number): Wait {
+  const sample = sampleOf(link, now);
+  // A call times out within seconds unless its reply is arriving, which can take minutes for a large write.
+  const isArriving = sample.awaited !== null && sample.awaited === wait.awaited;
+  // A pull waits only while another delivers. If that has no effect, the other's link is reported.
+  if (!isConnected(link) || link.pulls.isWaiting || isArriving) return { ...wait, ...sample, unconfirmedMs: 0 };
+  const unconfirmedMs = wait.unconfirmedMs + Math.min(Math.max(now - wait.at, 0), SAMPLE_MS_MAX);
+  if (sample.signs === wait.signs) return { ...wait, ...sample, unconfirmedMs };
+  // After a long silence, the peer may be back from an absence.
+  return { ...wait, ...sample, ms: wait.ms + (unconfirmedMs <= SILENCE_MS_MAX ? unconfirmedMs : 0), unconfirmedMs: 0 };
 }
 
 function lackingOf(core: Core, { peer, pulls: { offered } }: Peer): VersionVector | null {

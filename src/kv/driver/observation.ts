@@ -6,6 +6,7 @@ import { VersionVector } from '../core/model/version-vector.js';
 import { dateOf } from '../core/model/write.js';
 import type { ReplicaStorage } from '../core/ports/storage.js';
 import type { Replica } from '../core/replica/replica.js';
+import type { UnsentCount } from '../core/replica/unsent-writes.js';
 import { HYBRID_TICKS_PER_MS } from '../core/time/clock.js';
 import type { Clocks } from '../core/time/time-of-day.js';
 import type { Link } from './link/link.js';
@@ -27,6 +28,10 @@ export interface Observation {
   readonly isAlone: boolean;
   /** True while the replica lacks much of the store. */
   readonly isCatchingUp: boolean;
+  /** False while clients should prefer another replica for that reason. */
+  readonly takesTraffic: boolean;
+  /** See `Status.unsent`. */
+  readonly unsent: number;
   readonly logWrites: number;
   readonly keys: number;
   readonly tombstones: number;
@@ -130,6 +135,8 @@ export function observe<Op>(parts: ObservedParts<Op>): Observation {
     oldestMember: members.reduce(older, core.origin),
     isAlone: members.every((member) => member === core.origin),
     isCatchingUp: core.status.isCatchingUp,
+    takesTraffic: core.status.takesTraffic,
+    unsent: unsentOf(core, links.values())?.writes ?? 0,
     logWrites: storage.size,
     ...core.status.counts,
     ...core.status.comparisons,
@@ -162,6 +169,13 @@ export function awaitedLinks<L extends { readonly peer: ReplicaId }>(
 ): readonly L[] {
   const gone = retiredPeers(membership.retired, membership.view());
   return [...links].filter(({ peer }) => !gone.has(peer));
+}
+
+/** Counts the own writes that no peer is known to have; null if the replica has never had a peer. */
+export function unsentOf<Op>(core: Replica<Op, unknown>, links: Iterable<Link<Op>>): UnsentCount | null {
+  const awaited = awaitedLinks(core, links);
+  if (awaited.length === 0 && core.membership.alone) return null;
+  return core.status.unsent(awaited.flatMap(({ held }) => (held === null ? [] : [held[1]])));
 }
 
 /** True if the replica was retired, and has not returned. */

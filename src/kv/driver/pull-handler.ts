@@ -11,7 +11,7 @@ import type { Admission } from './admission.js';
 import type { Answers } from './answers.js';
 import type { EagerSync } from './eager-sync.js';
 import type { Incarnations } from './incarnations.js';
-import type { ServedBatches } from './link/served-batches.js';
+import type { Link } from './link/link.js';
 import { type Arrival, Pace } from './loop/pace.js';
 import type { StepContext } from './step-context.js';
 
@@ -44,7 +44,7 @@ export class PullHandler {
       return isWitness ? this.serve(request, done) : done(fail(link));
     }
     link.asked();
-    if (request.ahead === true) return this.#serveAhead(link.served, request, done);
+    if (request.ahead === true) return this.#serveAhead(link, request, done);
     this.serve(request, done, (batch) => link.withSurveys(link.served.numbered(batch, request, null)));
     link.holds(request.from, request.seen);
     answers.changed();
@@ -53,9 +53,13 @@ export class PullHandler {
     if (request.reportHops !== undefined) eager.forwardReportRequest(request.reportHops - 1);
   }
 
-  #serveAhead(served: ServedBatches<KvOperation> | undefined, request: PullRequest, done: Done<Batch>): void {
+  #serveAhead(link: Link<KvOperation> | undefined, request: PullRequest, done: Done<Batch>): void {
+    const { served, held } = link ?? {};
+    const confirmed = held?.[0] === request.from ? held[1].join(request.seen) : undefined;
+    if (confirmed !== undefined) link?.holds(request.from, confirmed);
     const next = served?.following(request);
-    if (served && next) this.serve(next.request, done, (batch) => served.numbered(batch, next.request, next.number));
+    if (served && next)
+      this.serve({ ...next.request, confirmed }, done, (batch) => served.numbered(batch, next.request, next.number));
     else done(fail(new BaristaError('ERR_BEHIND', 'there is no batch to pipeline after the last reply')));
   }
 
@@ -84,7 +88,7 @@ export class PullHandler {
     const answer = (request: PullRequest, _timeoutMs: number, reply: Done<Batch>): void => {
       from = request.from;
       const link = links.get(replicaIdOf(from));
-      if (request.ahead === true) return this.#serveAhead(link?.served, request, reply);
+      if (request.ahead === true) return this.#serveAhead(link, request, reply);
       link?.holds(from, request.seen);
       outage.despite((served) => {
         if (link === undefined || !featuresOf(request).pipelinesPushes) return servePaced(request, served);

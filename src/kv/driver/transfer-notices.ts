@@ -1,5 +1,6 @@
 import { type Origin, replicaIdOf } from '../../base/ids.js';
 import { AWAITS_SNAPSHOT } from '../../base/snapshot-notice.js';
+import type { FirstSyncStage } from '../core/anti-entropy/first-sync.js';
 import { isWithheld } from '../core/log/gaps.js';
 import { CATCHING_UP } from '../core/messages/admin.js';
 import type { Core } from './watch-handler.js';
@@ -22,13 +23,26 @@ function names(origins: readonly Origin[]): string {
   return [...new Set(origins.map(replicaIdOf))].slice(0, NAMED_MAX).join(', ');
 }
 
-function firstSyncNotice({ status: { firstSync } }: Core): string | null {
+/** What the users of a replica get in each stage of its first sync. */
+const SERVICE: Readonly<Record<FirstSyncStage, string>> = {
+  empty: 'serves only the keys that it has',
+  partial: 'shows only a part of the store, and refuses checks, devices and queries',
+  interrupted: 'serves a part of the store, and refuses checks of the keys that it lacks',
+  unguarded: 'serves a part of the store as if it were all',
+};
+
+function firstSyncNotice({ status: { firstSync }, membership, restrictions }: Core): string | null {
   if (firstSync === undefined) return null;
+  const state = `${CATCHING_UP}, and ${SERVICE[firstSync.stage]}`;
+  if (firstSync.from === null) {
+    const unmet = membership.unmet.slice(0, NAMED_MAX).join(', ');
+    const why = unmet === '' ? 'no whole replica has answered yet' : `${unmet} has never been reachable`;
+    return `${state}: it waits for its first sync, and ${why}. If it is the first replica of its cluster, start it with --first-sync auto`;
+  }
   const sender = replicaIdOf(firstSync.from);
-  const state = firstSync.isShown
-    ? 'shows only a part of the store, and refuses checks, devices and queries'
-    : 'serves only the keys that it has';
-  return `${CATCHING_UP}, and ${state}: its first sync, from replica ${sender}, is unfinished. If that replica is lost for good, sync with another one, or run \`barista retire ${sender}\``;
+  if (restrictions.of(sender) !== null)
+    return `${state}: its first sync is unfinished, and replica ${sender} is restricted. Sync it with an unrestricted replica`;
+  return `${state}: its first sync, from replica ${sender}, is unfinished. If that replica is lost for good, sync with another one, or run \`barista retire ${sender}\``;
 }
 
 /** The notice for snapshots that are on disk. One that is arriving needs none. */

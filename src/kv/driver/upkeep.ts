@@ -10,7 +10,7 @@ import type { Notices } from './warnings.js';
 
 interface UpkeepParts extends StepContext {
   readonly answers: Pick<Answers, 'changed' | 'feeds' | 'unflushed'>;
-  readonly eager: Pick<EagerSync, 'notify'>;
+  readonly eager: Pick<EagerSync, 'ask' | 'notify'>;
   readonly installer: Pick<Installer, 'resume'>;
   readonly notices: Pick<Notices, 'check'>;
   readonly storage: Pick<FlushedStorage<KvOperation>, 'purge'>;
@@ -49,6 +49,7 @@ export class Upkeep {
       answers.unflushed.claimed(claimed);
     }
     answers.changed();
+    if (!more && current.replica.status.awaitsMembers) eager.ask({ needsReports: true });
     // Without anti-entropy, unreplicated writes are expected, and no reason for a warning. Nor are those that
     // were in flight between two steps.
     if (settings.antiEntropyMs !== null && !more) notices.check();

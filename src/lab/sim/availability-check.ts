@@ -52,7 +52,7 @@ export class AvailabilityCheck {
   ): Done<Reply> {
     const recorder = this.#recorder;
     // The driver repeats a read that an installation has refused.
-    if (status.isInstalling || status.firstSync?.isShown === false) return done;
+    if (status.isInstalling || status.firstSync?.stage === 'empty') return done;
     if (status.isJoining) recorder.failed(`unavailable during a snapshot transfer: ${id} has merged a part of it`);
 
     recorder.looked('availability');

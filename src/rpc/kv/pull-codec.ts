@@ -176,9 +176,13 @@ export const standing: Codec<CompactionStatus> = structOf<CompactionStatus>('Sta
   .required(4, 'members', count, (standing) => standing.members)
   .optional(5, 'isNew', bool, ({ isNew }) => isNew ?? null)
   .optional(6, 'isPartial', bool, ({ isPartial }) => isPartial ?? null)
-  .build((base, admitsAfter, clock, members, isNew, isPartial) => {
+  .optional(7, 'hasUnmet', bool, ({ hasUnmet }) => hasUnmet ?? null)
+  .optional(8, 'isEstablished', bool, ({ isEstablished }) => isEstablished ?? null)
+  .build((base, admitsAfter, clock, members, isNew, isPartial, hasUnmet, isEstablished) => {
     const standing = { base, admitsAfter, clock, members };
-    return isNew ? { isNew, ...(isPartial && { isPartial }), ...standing } : standing;
+    if (!isNew) return standing;
+    const flags = { ...(isPartial && { isPartial }), ...(hasUnmet && { hasUnmet }) };
+    return { isNew, ...flags, ...(isEstablished && { isEstablished }), ...standing };
   });
 
 export const storePage: Codec<SnapshotPage<KvOperation>> = structOf<SnapshotPage<KvOperation>>('StorePage')

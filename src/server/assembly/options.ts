@@ -4,6 +4,7 @@ import type { Metrics } from '../../base/metrics.js';
 import type { BaristaSqlPorts } from '../../gateways/barista-sql/start.js';
 import type { OrderName } from '../../group/raft/election-policy.js';
 import type { HubOptions } from '../../hub/site/options.js';
+import type { FirstSyncMode } from '../../kv/core/anti-entropy/first-sync.js';
 import type { Peer } from '../../kv/driver/link-keeper.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
 import type { TlsOptions } from '../../net/tls/options.js';
@@ -13,6 +14,8 @@ import type { WebPortOptions } from '../web/options.js';
 export interface ReplicaOptions extends DataOptions {
   /** See `ReplicaConfig.maxDriftMs`. */
   readonly maxDriftMs?: number | null | undefined;
+  /** What a new replica does until it is whole; absent: `auto`. */
+  readonly firstSync?: FirstSyncMode | undefined;
   readonly antiEntropyMs: number | null;
   /** See `DriverSettings`; absent: true. */
   readonly updateNotices?: boolean;

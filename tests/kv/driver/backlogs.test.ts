@@ -35,6 +35,61 @@ test.each([
   expect(world.status(office).notices).toEqual([]);
 });
 
+/** A van with heartbeats uploads a backlog over a slow link. */
+function uploading() {
+  const world = new World();
+  const settings = { antiEntropyMs: 1_000, compactMs: 10_000, heartbeatMs: 180_000 };
+  const [office, van] = ['office', 'van'].map((id) => world.start(id, settings));
+  world.link(office, van);
+  world.put(office, 'opened');
+  world.sleep(5_000);
+  const wires = [world.network.wire(van.host, office.host), world.network.wire(office.host, van.host)];
+  for (const wire of wires) wire.pace = { bytesPerSecond: 2_000, delayMs: 20 };
+  for (let sale = 0; sale < 300; sale++) world.put(van, `sale/${sale}`, 1_000);
+  world.sleep(20_000);
+  const setRange = (isInRange) => {
+    for (const wire of wires) wire.isCut = !isInRange;
+    for (const wire of wires) wire.drop(null);
+  };
+  /** The numbers of seconds, within so many, after which the office had the notice. */
+  const stalledWithin = (seconds) =>
+    Array.from({ length: seconds / 5 }, (_, i) => 5 * (i + 1)).filter(() => {
+      world.sleep(5_000);
+      return world.status(office).noticeCodes?.includes('stalled');
+    });
+  return { world, office, van, wires, setRange, stalledWithin };
+}
+
+test.each([30, 100, 170, 600])('a van that is out of range for %i s is never stalled', (seconds) => {
+  const { world, office, setRange, stalledWithin } = uploading();
+  setRange(false);
+  expect(stalledWithin(seconds)).toEqual([]);
+  expect(world.status(office).links[0].backlog.left).toBeGreaterThan(0);
+  setRange(true);
+  expect(stalledWithin(300)).toEqual([]);
+  expect(world.has(office, 'sale/299')).toBe(true);
+});
+
+test('a van that takes minutes for one large write is not stalled', () => {
+  const { world, office, van, stalledWithin } = uploading();
+  world.sleep(300_000);
+  world.put(van, 'video', 600_000);
+  for (let beat = 0; beat < 40; beat++) {
+    world.put(van, 'position');
+    expect(stalledWithin(10)).toEqual([]);
+  }
+  expect(world.has(office, 'video')).toBe(true);
+});
+
+test('a van whose link passes only small messages is stalled, until it has left', () => {
+  const { wires, setRange, stalledWithin } = uploading();
+  wires[0].narrowed = { bytes: 700, until: Number.POSITIVE_INFINITY };
+  expect(stalledWithin(240).at(-1)).toBe(240);
+  setRange(false);
+  stalledWithin(270);
+  expect(stalledWithin(600)).toEqual([]);
+});
+
 test.each([0, -5, Number.NaN, 2 ** 60])('a pull succeeds if the storage counts %d writes', (count) => {
   const { world, office, van } = pair();
   vi.spyOn(MemoryStorage.prototype, 'count').mockReturnValue(count);

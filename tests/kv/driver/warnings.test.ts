@@ -141,7 +141,7 @@ describe('a peer that requests writes', () => {
   const warnings = (world: World): string[] => world.said.filter((line) => line.includes('reached no other replica'));
   const SMALL_BATCHES = { ...SETTINGS, batchWritesMax: 2 };
 
-  test('is not reported while a long transfer advances', () => {
+  test('is not blamed while a long transfer advances', () => {
     const world = new World(1, [200, 300]);
     const till = world.start('till', SMALL_BATCHES);
     for (let i = 0; i < 1_200; i++) world.put(till, `k${i}`);
@@ -151,7 +151,8 @@ describe('a peer that requests writes', () => {
     world.sleep(35_000);
     expect(world.has(hub, 'k1199')).toBe(false);
     world.sleep(200_000);
-    expect([world.has(hub, 'k1199'), warnings(world)]).toEqual([true, []]);
+    expect([world.has(hub, 'k1199'), warnings(world)]).toEqual([true, [expect.stringContaining('being uploaded')]]);
+    expect(world.status(till).notices).toEqual([]);
   });
 
   test('is not reported for writes in flight, however often the status or a compaction is requested', () => {

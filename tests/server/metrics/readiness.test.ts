@@ -11,7 +11,7 @@ const PEER = {
   lag: null,
   aheadMs: 0,
 };
-const REPLICA = { refusal: null, isCatchingUp: false, peers: [PEER] };
+const REPLICA = { refusal: null, isCatchingUp: false, takesTraffic: true, peers: [PEER] };
 const DISK = { free: 2 ** 40, size: 2 ** 41, log: 0, table: 0, refusal: null };
 const NEVER = { ...PEER, isTried: false, currentAgoMs: null };
 
@@ -28,7 +28,8 @@ test.each([
     {},
     'it is catching up: about 10001 writes left from replica far',
   ],
-  ['it rejoins', { isCatchingUp: true }, {}, 'it is catching up'],
+  ['it rejoins', { isCatchingUp: true, takesTraffic: false }, {}, 'it is catching up'],
+  ['it was asked to serve during its first sync', { isCatchingUp: true, peers: [{ ...PEER, left: 10_001 }] }, {}, null],
   ['writes fail', { refusal: 'the disk is full' }, {}, 'it rejects writes: the disk is full'],
   ['the disk is nearly full', {}, { free: 5.5 * 2 ** 20 }, 'its disk is full: 5 MiB are free, and it needs 32'],
   ['the disk is read-only', {}, { refusal: 'EROFS' }, 'its data directory is not writable: EROFS'],

@@ -1,33 +1,12 @@
-import { createHash } from 'node:crypto';
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { createCluster } from '../../../src/testing/library.js';
+import { describe, expect, test } from 'vitest';
+import { cutMidway, newCluster, pay, receipt } from './tills.js';
 
 const SOON = { timeoutMs: 300 };
-const receipt = (n) => createHash('sha512').update(`${n}`).digest('hex').repeat(16);
 const codeOf = (call) => call.then(() => 'served').catch((error) => error.code);
 const isUnpaid = (key) => [
   { kind: 'check', key, value: undefined },
   { kind: 'put', key: 'again', value: 'paid' },
 ];
-
-function newCluster() {
-  const cluster = createCluster({ seed: 1 });
-  onTestFinished(() => cluster.close());
-  return cluster;
-}
-
-async function pay(replica) {
-  const session = replica.session();
-  for (let order = 100; order < 300; order++) await session.put(`paid/${order}`, receipt(order));
-}
-
-/** Cuts the replica off once data has arrived from the peer. */
-async function cutMidway(cluster, replica, peer, away = replica) {
-  const hasBegun = async () => (await replica.status()).links.some((it) => it.peer === peer && it.backlog.arrivedAt);
-  while (!(await hasBegun())) await cluster.advance(1);
-  cluster.partition(away);
-  await cluster.advance(60_000);
-}
 
 /** A till is replaced by an empty machine, whose first sync is cut. */
 async function replacedTill(source) {

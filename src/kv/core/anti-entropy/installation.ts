@@ -80,8 +80,7 @@ export class Installation<Op, Value> {
       staging.abandon(transfer);
       save();
     }
-    const begun = firstSync.state?.begun;
-    if (begun !== undefined && senders.isLost(begun.from, begun.arrivedAt)) firstSync.end();
+    firstSync.review((sender) => senders.hasEnded(sender));
   }
 
   get #interrupted(): readonly StagedTransfer[] {

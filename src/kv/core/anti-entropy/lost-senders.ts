@@ -28,8 +28,13 @@ export class LostSenders {
 
   /** True if the sender was retired or replaced, or the horizon has passed since its last batch arrived at this uptime. */
   isLost(sender: Origin, arrivedAt: number): boolean {
-    const { members, clock, retention } = this.#parts;
-    if (retention.uptime - arrivedAt >= (retention.horizon.ms ?? Number.POSITIVE_INFINITY)) return true;
+    const { retention } = this.#parts;
+    return retention.uptime - arrivedAt >= (retention.horizon.ms ?? Number.POSITIVE_INFINITY) || this.hasEnded(sender);
+  }
+
+  /** True if the sender was retired or replaced, and the other members have had the time to complete its transfer. */
+  hasEnded(sender: Origin): boolean {
+    const { members, clock } = this.#parts;
     return this.#hasLongEnded(sender) || (members.hasEnded(sender) && members.stable(clock.latest) > 0);
   }
 

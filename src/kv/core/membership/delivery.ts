@@ -1,3 +1,8 @@
+import type { Origin } from '../../../base/ids.js';
+import { TIME_MAX } from '../../../base/limits.js';
+import { VersionVector } from '../model/version-vector.js';
+import type { DeliveryState, ReplicaState } from '../ports/state.js';
+
 /** The minimum interval between two updates of the stored value. */
 const STORED_EVERY_MS = 10_000;
 
@@ -5,11 +10,24 @@ const STORED_EVERY_MS = 10_000;
 export class Delivery {
   /** The accept time of the last such write. */
   upTo: number;
+  /** The same for the earlier incarnations of this storage that have further writes. */
+  former: VersionVector;
+  readonly #self: Origin;
+  readonly #seen: VersionVector;
   /** The value that was stored last, and the wall clock at that time. */
   #stored = { upTo: 0, at: Number.NEGATIVE_INFINITY };
 
-  constructor(upTo: number) {
-    this.upTo = upTo;
+  constructor(self: Origin, seen: VersionVector, kept: ReplicaState | null) {
+    this.#self = self;
+    this.#seen = seen;
+    this.upTo = Math.min(kept?.delivered ?? TIME_MAX, seen.get(self));
+    const { origin = self, former = new VersionVector() } = kept?.compaction?.delivery ?? {};
+    this.former = former;
+    if (origin !== self) this.#raiseFormer(new VersionVector([[origin, kept?.delivered ?? 0]]));
+  }
+
+  get state(): DeliveryState {
+    return { origin: this.#self, former: this.former };
   }
 
   /** Records a peer's claim to a write of this replica. */
@@ -17,10 +35,22 @@ export class Delivery {
     this.upTo = Math.max(this.upTo, acceptTime);
   }
 
+  /** Records a peer's claims to the writes of earlier incarnations. True if it has the last write of one now. */
+  heardOfFormer(vector: VersionVector): boolean {
+    const { size } = this.former;
+    if (size > 0) this.#raiseFormer(vector.filtered((origin) => this.former.has(origin)));
+    return this.former.size < size;
+  }
+
   /** True if the value is due to be stored. */
   takeStoreTurn(now: number): boolean {
     const isDue = this.upTo !== this.#stored.upTo && Math.abs(now - this.#stored.at) >= STORED_EVERY_MS;
     if (isDue) this.#stored = { upTo: this.upTo, at: now };
     return isDue;
+  }
+
+  #raiseFormer(delivered: VersionVector): void {
+    const all = this.former.join(delivered);
+    this.former = all.filtered((origin) => this.#seen.get(origin) > all.get(origin));
   }
 }

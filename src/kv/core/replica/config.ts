@@ -1,5 +1,6 @@
 import type { Origin } from '../../../base/ids.js';
 import type { StateMachine } from '../../../base/state-machine.js';
+import type { FirstSyncMode } from '../anti-entropy/first-sync.js';
 import type { ClusterTerms } from '../messages/messages.js';
 import type { CoreLimits } from '../model/limits.js';
 import type { ReplicaStorage } from '../ports/storage.js';
@@ -19,6 +20,8 @@ export interface ReplicaConfig<Op, Value> {
   readonly earliestMs?: number;
   /** False to record no starts, where the data is never copied. Default: true. */
   readonly hasCopies?: boolean;
+  /** What a new replica does until it is whole. Default: `auto`. */
+  readonly firstSync?: FirstSyncMode | undefined;
   /** False makes a new replica count as whole. A first sync would multiply the states of an exhaustive search by seven. */
   readonly hasFirstSync?: boolean;
   /** A monotonic clock in milliseconds. Without one, a hybrid clock stops while it is ahead of the time of day. */

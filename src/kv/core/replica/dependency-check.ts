@@ -38,6 +38,8 @@ function evaluate<Op, Value>(
 
   const read = reader.read({ key, needs, asOf }, now);
   if (read.kind === 'missing' || read.kind === 'refused') return read;
+  if (read.kind === 'absent' && !reader.readiness.serves('absent checks'))
+    return refused('ERR_BEHIND', `the replica is catching up, and the key ${quoted(key)} may be yet to arrive`);
   if (read.kind === 'absent' ? holds(undefined) : isBytes(read.value) && holds(read.value)) return null;
   const found = read.kind === 'absent' ? 'is absent' : 'has an unexpected value';
   return refused('ERR_NODE', `a check failed: the key ${quoted(key)} ${found}`);

@@ -37,6 +37,7 @@ export class PeerClaims<Op, Value> {
     // The peer's entry may be of another branch, and then does not show that the local writes have reached it.
     const claimed = vector.get(self);
     if (claimed > delivery.upTo && log.timelines.holds(self, claimed)) delivery.heard(claimed);
-    if (delivery.takeStoreTurn(now)) save();
+    const isFormerDelivered = delivery.heardOfFormer(vector);
+    if (delivery.takeStoreTurn(now) || isFormerDelivered) save();
   }
 }

@@ -1,7 +1,7 @@
 import { type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import { TIME_MAX } from '../../../base/limits.js';
 import type { Comparisons } from '../anti-entropy/comparison.js';
-import type { FirstSync } from '../anti-entropy/first-sync.js';
+import type { FirstSync, FirstSyncStage } from '../anti-entropy/first-sync.js';
 import type { IncomingSnapshot } from '../anti-entropy/incoming-snapshot.js';
 import type { Readiness } from '../anti-entropy/readiness.js';
 import type { Staging } from '../anti-entropy/staging.js';
@@ -19,10 +19,11 @@ import type { Correction, Fork, Horizon } from '../messages/messages.js';
 import type { SurveyState } from '../messages/survey.js';
 import type { VersionVector } from '../model/version-vector.js';
 import type { Write } from '../model/write.js';
-import type { FirstSyncState, StagedTransfer, UnfinishedTransfer } from '../ports/state.js';
+import type { StagedTransfer, UnfinishedTransfer } from '../ports/state.js';
 import type { RestrictedPeers } from '../restricted/restricted-peers.js';
 import type { AcceptClock } from '../time/clock.js';
 import type { DriftLimit } from '../time/drift-limit.js';
+import { type UnsentCount, UnsentWrites } from './unsent-writes.js';
 
 interface ReplicaStatusParts<Op, Value> {
   readonly self: Origin;
@@ -48,9 +49,11 @@ interface ReplicaStatusParts<Op, Value> {
 /** Describes a replica to its driver and to operators. Nothing here changes the replica. */
 export class ReplicaStatus<Op, Value> {
   readonly #parts: ReplicaStatusParts<Op, Value>;
+  readonly #unsent: UnsentWrites<Op, Value>;
 
   constructor(parts: ReplicaStatusParts<Op, Value>) {
     this.#parts = parts;
+    this.#unsent = new UnsentWrites(parts);
   }
 
   /** The state from which it answers surveys; null while its claims have gaps. */
@@ -67,18 +70,9 @@ export class ReplicaStatus<Op, Value> {
     return this.#parts.log.seen.get(this.#parts.self);
   }
 
-  /** The accept time up to which its own writes are known to have reached a peer, also before the last start. */
-  get delivered(): number {
-    return this.#parts.delivery.upTo;
-  }
-
-  /** The number of its own writes in the log after an accept time, counted up to `max`. */
-  ownWritesAfter(acceptTime: number, max: number): number {
-    const run = this.#parts.log.storage.run(this.#parts.self, acceptTime, Number.POSITIVE_INFINITY);
-    let count = 0;
-    while (count < max && run.next().done !== true) count += 1;
-    run.return?.();
-    return count;
+  /** Counts its own writes that no peer is known to have. `held` are the vectors that its peers have shown in this run. */
+  unsent(held: readonly VersionVector[]): UnsentCount {
+    return this.#unsent.count(held);
   }
 
   get logSize(): number {
@@ -160,9 +154,20 @@ export class ReplicaStatus<Op, Value> {
     return this.#parts.transfers.unfinished;
   }
 
-  /** Set from the first batch of a new replica's first sync until its last. */
-  get firstSync(): FirstSyncState['begun'] {
-    return this.#parts.firstSync.state?.begun;
+  /** Set while a first sync restricts the replica. `from` is its sender; null if no peer has begun to send. */
+  get firstSync(): { readonly stage: FirstSyncStage; readonly from: Origin | null } | undefined {
+    const { stage, state } = this.#parts.firstSync;
+    return stage === null ? undefined : { stage, from: state?.begun?.from ?? null };
+  }
+
+  /** See `FirstSync.awaitsMembers`. */
+  get awaitsMembers(): boolean {
+    return this.#parts.firstSync.awaitsMembers;
+  }
+
+  /** See `FirstSync.isOver`. */
+  get isFirstSyncOver(): boolean {
+    return this.#parts.firstSync.isOver;
   }
 
   /** About how many writes and snapshot entries the peer has delivered that are not shown yet. */
@@ -188,9 +193,14 @@ export class ReplicaStatus<Op, Value> {
     return this.hiddenOf([...this.#parts.log.storage.origins()]);
   }
 
-  /** True while the replica lacks much of the store, so that clients should prefer another. */
+  /** True while the replica lacks much of the store. */
   get isCatchingUp(): boolean {
-    return !this.#parts.readiness.serves('traffic');
+    return !this.#parts.readiness.serves('copies');
+  }
+
+  /** False while clients should prefer another replica for that reason. */
+  get takesTraffic(): boolean {
+    return this.#parts.readiness.serves('traffic');
   }
 
   /** True if the store may show writes that came in pages, and are not claimed yet. */

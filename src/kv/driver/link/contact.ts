@@ -1,7 +1,7 @@
 import { BaristaError, type ErrorCode } from '../../../base/errors.js';
 import type { ReplicaId } from '../../../base/ids.js';
 import { HeldPoll } from '../../../base/long-poll.js';
-import { mayBeElsewhere } from '../../../base/retry/failures.js';
+import { isUnreachable, mayBeElsewhere } from '../../../base/retry/failures.js';
 import type { OneWay } from '../../core/messages/admin.js';
 import type { Drift } from '../../core/messages/messages.js';
 import type { DriverContext } from '../context.js';
@@ -34,6 +34,8 @@ export class Contact {
   currentAt: number | null = null;
   /** When a write or snapshot entry last arrived from the peer; null if none has. */
   arrivedAt: number | null = null;
+  /** The number of requests and replies that have come from the peer. A call that is only outstanding shows nothing. */
+  signs = 0;
   /** True if writes are pushed to the peer, because it cannot pull. */
   pushes = false;
   /** When the peer last pulled over a connection of its own; null if it never did. */
@@ -77,6 +79,7 @@ export class Contact {
 
   /** Records that the peer pulls, so that nothing need be pushed to it. */
   asked(): void {
+    this.signs += 1;
     this.#askedAt = this.#now;
     this.pushes = false;
     this.heartbeat.acknowledge();
@@ -90,6 +93,7 @@ export class Contact {
   /** Records that a batch with so many writes or snapshot entries was applied. */
   batchApplied(route: Route, size: number): void {
     const peer = this.#peer;
+    if (route !== 'bundle') this.signs += 1;
     if (size > 0) this.arrivedAt = Math.floor(this.#now);
     if (route === 'own') {
       this.works = true;
@@ -111,6 +115,7 @@ export class Contact {
   /** Records that a batch was beyond the drift limit, and returns the error for the callers of the pull. */
   deferred({ origin, aheadMs }: Drift): BaristaError {
     const isKnown = this.drift?.origin === origin;
+    this.signs += 1;
     this.works = true;
     this.drift = { origin, aheadMs };
     this.#lastError = 'ERR_CLOCK_DRIFT';
@@ -124,6 +129,7 @@ export class Contact {
   /** Records that a pull over the link's own connection has failed. */
   failed({ code, message }: BaristaError): void {
     const peer = this.#peer;
+    if (!isUnreachable(code)) this.signs += 1;
     this.works = false;
     this.#lastError = code;
     this.lastMessage = message;

@@ -163,14 +163,14 @@ export class Network<Service, Connection> {
       const { pace } = wire;
       if (pace !== null) wire.pace = { ...pace, bytesPerSecond: Math.max(pace.bytesPerSecond, SLOWEST) };
       wire.isCut = false;
-      wire.cloggedUntil = 0;
+      wire.cloggedUntil = wire.narrowed.until = 0;
     }
     for (const host of this.#hosts) host.mutedUntil = 0;
   }
 
   /** Returns the size of a message in bytes; 0 if nothing depends on it. */
   bytesOf(wire: Wire, call: string, what: 'request' | 'reply', message: unknown): number {
-    if (wire.pace === null && !this.countsBytes) return 0;
+    if (wire.pace === null && !wire.isNarrowed && !this.countsBytes) return 0;
     return this.calls.bytesOf(call, what, message, this.countsBytes);
   }
 
@@ -179,6 +179,7 @@ export class Network<Service, Connection> {
     const { recorder } = this;
     recorder.messages += 1;
     if (wire.isCut) return this.#lose('cut');
+    if (wire.isNarrowed && bytes > wire.narrowed.bytes) return this.#lose('narrow');
     recorder.bytes += bytes;
     if (this.#happens(this.conditions.loss)) return this.#lose('loss');
     if (wire.pace === null) {

@@ -56,6 +56,7 @@ export interface SimMachineParts {
   readonly settings: DriverSettings;
   /** As in `ReplicaConfig`. */
   readonly maxDriftMs?: number | null | undefined;
+  readonly trust?: ReplicaConfig<KvOperation, Uint8Array>['trust'];
   /** Null if expiry is not checked. */
   readonly expiries: ExpiryCheck | null;
   readonly limits: SimLimits;
@@ -619,7 +620,7 @@ export class SimMachine {
   #openReplica(
     config: Pick<ReplicaConfig<KvOperation, Uint8Array>, 'terms' | 'life' | 'peers'> & Pick<RunningParts, 'storage'>,
   ): Core {
-    const { maxDriftMs, stateMachine: machine, limits, network, expiries } = this.#parts;
+    const { maxDriftMs, trust, stateMachine: machine, limits, network, expiries } = this.#parts;
     const { process } = this.host;
     const steady = (): number => process.steadyMs + network.scheduler.skipped.uptimeMs;
     const replica: Core = new Replica({
@@ -627,6 +628,7 @@ export class SimMachine {
       origin: this.origin,
       machine,
       maxDriftMs: this.isUnlimited ? null : maxDriftMs,
+      trust,
       runId: hashText(`${this.host.name} ${++this.#runs}`),
       earliestMs: EARLIEST_MS,
       limits: limits.core,

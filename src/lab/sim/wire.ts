@@ -32,6 +32,8 @@ export class Wire {
   /** How often it has been cut. */
   cuts = 0;
   cloggedUntil = 0;
+  /** Until that time, larger messages are lost, as on a path whose MTU is too small. */
+  narrowed = { bytes: 0, until: 0 };
   /** The time of the last arrival. Messages that keep the order do not arrive earlier. */
   lastArrival = 0;
   /** Milliseconds that each message takes in addition to the delays of the network and of `pace`. */
@@ -46,6 +48,10 @@ export class Wire {
 
   constructor(scheduler: Pick<Scheduler, 'after' | 'now'>) {
     this.#scheduler = scheduler;
+  }
+
+  get isNarrowed(): boolean {
+    return this.#scheduler.now < this.narrowed.until;
   }
 
   /** Delays all arrivals for a while, and then delivers them in a burst. */

@@ -21,6 +21,7 @@ import type { Plan } from './plan.js';
 import { ProgressCheck } from './progress/check.js';
 import { Recorder } from './recorder.js';
 import { REPLICA_CALLS, type ReplicaHost, type ReplicaNetwork } from './replica-calls.js';
+import { restrictedIn, trustOf } from './restrictions.js';
 import { isRoutine, Routines } from './routines.js';
 import { Scheduler } from './scheduler.js';
 import { SimClient } from './sim-client.js';
@@ -147,6 +148,7 @@ export class World {
       case 'cut':
       case 'mend':
       case 'clog':
+      case 'narrow':
       case 'pace':
       case 'silence':
       case 'mute':
@@ -292,6 +294,7 @@ export class World {
       terms: this.#terms,
       settings: this.settings,
       maxDriftMs: this.#plan.maxDriftMs === 'default' ? undefined : this.#plan.maxDriftMs,
+      trust: trustOf(id, restrictedIn(this.#plan)),
       expiries: this.#expiries,
       limits: limitsOf(this.#plan),
       onBatch: (machine, sender, batch, more) => {
@@ -360,7 +363,7 @@ export class World {
   }
 
   #actOnNetwork(
-    action: Extract<Action, { kind: 'cut' | 'mend' | 'clog' | 'pace' | 'silence' | 'mute' | 'weather' }>,
+    action: Extract<Action, { kind: 'cut' | 'mend' | 'clog' | 'narrow' | 'pace' | 'silence' | 'mute' | 'weather' }>,
   ): void {
     const { network, links } = this;
     if (action.kind === 'weather') {
@@ -374,6 +377,8 @@ export class World {
       else if (action.kind === 'mend') links.heal(from.name, to.name);
       else if (action.kind === 'silence') network.silence(from, to);
       else if (action.kind === 'pace') links.slow(from.name, to.name, action.bytesPerSecond === 0 ? null : action);
+      else if (action.kind === 'narrow')
+        network.wire(from, to).narrowed = { bytes: action.bytes, until: this.scheduler.now + action.forMs };
       else network.wire(from, to).clog(action.forMs);
     }
   }

@@ -104,6 +104,7 @@ function actions(clients: readonly string[], replicas: readonly string[]): fc.Ar
     fc.record({ kind: kind('horizon'), replica, ms: fc.option(fc.integer({ min: 1, max: 100_000 })) }),
     fc.record({ kind: kind('clog'), ...ends, forMs: ms }),
     fc.record({ kind: kind('silence'), ...ends }),
+    fc.record({ kind: kind('narrow'), ...ends, bytes: fc.integer({ min: 1, max: 2_000 }), forMs: ms }),
     fc.record({ kind: kind('pace'), ...ends, bytesPerSecond: fc.nat(1_000_000), delayMs: ms }),
     fc.record({ kind: kind('sleep'), who: fc.oneof(client, replica), forMs: ms }),
     fc.record({ kind: kind('mute', 'clone', 'twin', 'lie', 'misstart'), replica, forMs: ms }),

@@ -6,14 +6,15 @@ import type { AcceptStamp } from '../../../kv/core/model/write.js';
 import type { KvOperation } from '../../../kv/machine/kv.js';
 import type { Plan } from '../plan.js';
 import type { ReplicaNetwork } from '../replica-calls.js';
+import { restrictedIn } from '../restrictions.js';
 import type { SimMachine } from '../sim-machine.js';
-import { type Arrival, Arrivals } from './arrivals.js';
+import { Arrivals } from './arrivals.js';
+import { NoticeCheck } from './notices.js';
 import { ReferenceLink, type StorySizes } from './reference-link.js';
 import { Residents } from './residents.js';
-import { hasAppeared, isReadable, Showing, type StoryWrite } from './showing.js';
+import { describeWrite, hasAppeared, isReadable, Showing, type StoryWrite } from './showing.js';
+import { type Fail, type Inbound, LOOK_MS, type Site } from './site.js';
 
-/** The interval at which the check reads from the replicas, in milliseconds. */
-const LOOK_MS = 5_000;
 /** The intervals between the requests of a replica's residents: while it shows or receives new data, and otherwise. */
 const ACTIVE_LOOK_MS = 10_000;
 const IDLE_LOOK_MS = 60_000;
@@ -26,48 +27,16 @@ const HORIZONS = 1.25;
 const COMPACTIONS = 2;
 /** A replica receives one snapshot at a time. Its other links may wait for this long after a page, in milliseconds. */
 const OTHER_SNAPSHOT_MS = 60_000;
+/** A new replica serves once nothing has arrived for this long, and for two compaction periods. */
+const FIRST_SYNC_MS = 5 * 60_000;
+/** The interval at which the notices of a replica are checked, in milliseconds. */
+const NOTICES_LOOK_MS = 20_000;
 
 interface ProgressParts {
   readonly plan: Plan;
   readonly network: ReplicaNetwork;
   readonly machines: ReadonlyMap<string, SimMachine>;
   readonly peersOf: (id: string) => readonly SimMachine[];
-}
-
-/** What the check knows of one data directory. */
-interface Site {
-  readonly machine: SimMachine;
-  readonly disk: object;
-  readonly showing: Showing;
-  readonly residents: Residents;
-  /** The writes that it must show to count as whole: those that its peers showed when it was created, or first sent any. */
-  awaited: StoryWrite[];
-  /** True once it has taken a batch with data. */
-  hasBegun: boolean;
-  /** The run of its process at the last look; null if it did not run. */
-  run: number | null;
-  /** When that run was first seen. */
-  startedAt: number;
-  servedAt: number;
-  /** See `StorySizes`. */
-  wholeBytes: number;
-  /** True if it has replaced a disk. Its peers may have kept few milestones, since nobody lagged then. */
-  readonly isLate: boolean;
-  /** The batches since the last look. A loss of power may still undo them. */
-  readonly taken: (Arrival & { readonly peer: string })[];
-  readonly from: Map<string, Inbound>;
-}
-
-/** One direction of a link. */
-interface Inbound {
-  readonly sender: Site;
-  readonly reference: ReferenceLink;
-  readonly arrivals: Arrivals;
-  /** The number of the sender's writes that the reference link was given. */
-  offered: number;
-  /** Names the runs of both ends and the cuts of the link at the last look; null if it was down. */
-  spell: string | null;
-  noticeCheckedAt: number;
 }
 
 /**
@@ -84,6 +53,10 @@ export class ProgressCheck {
   /** The keys that the plan changes other than by lasting puts. */
   readonly #changedKeys = new Set<string>();
   readonly #horizonMs: number;
+  readonly #restricted: ReadonlySet<string>;
+  /** True if the plan retires a replica, which ends the first syncs from it. */
+  readonly #retires: boolean;
+  readonly #notices: NoticeCheck;
   readonly #sites = new Map<string, Site>();
   /** The failures that were reported, by kind and place. Each would repeat at every look. */
   readonly #reported = new Set<string>();
@@ -98,6 +71,15 @@ export class ProgressCheck {
     }
     const horizons = actions.flatMap((action) => (action.kind === 'horizon' ? (action.ms ?? Infinity) : []));
     this.#horizonMs = horizons.length === 0 ? DEFAULT_HORIZON_MS : Math.max(...horizons);
+    this.#restricted = restrictedIn(parts.plan);
+    this.#retires = actions.some(({ kind }) => kind === 'retire');
+    this.#notices = new NoticeCheck({
+      story: this.#story,
+      sites: this.#sites,
+      compactMs: parts.plan.compactMs,
+      reach: (what) => parts.network.recorder.reach(what),
+      fail: this.#fail,
+    });
     parts.network.scheduler.after(0, () => this.#look());
   }
 
@@ -179,20 +161,40 @@ export class ProgressCheck {
       site.run = machine.isRunning ? machine.runs : null;
       if (machine.isSettled) for (const inbound of site.from.values()) this.#checkInbound(site, inbound);
     }
+    for (const site of this.#sites.values()) this.#checkNotices(site);
+  }
+
+  #checkNotices(site: Site): void {
+    const { machine } = site;
+    if (!this.#isDemanding || !machine.isSettled || this.#now < site.noticesCheckedAt + NOTICES_LOOK_MS) return;
+    site.noticesCheckedAt = this.#now;
+    const askedAt = this.#now;
+    withStatus(machine, (status) => {
+      // A reply that waited for a flush describes an earlier state than the other machines have.
+      if (this.#now !== askedAt) return;
+      this.#parts.network.recorder.looked('progress-notices');
+      this.#notices.check(site, status, askedAt);
+    });
   }
 
   #newSite(machine: SimMachine): Site {
     const others = [...this.#sites.values()].filter((site) => site.machine !== machine);
+    const neighbours = others.filter((site) => this.#parts.peersOf(machine.id).includes(site.machine));
+    const awaited = [...new Set(others.flatMap(({ showing }) => showing.writes))];
     return {
       machine,
       disk: machine.disk,
       showing: new Showing(machine),
       residents: new Residents(machine),
-      awaited: [...new Set(others.flatMap(({ showing }) => showing.writes))],
-      hasBegun: false,
+      awaited,
+      required: awaited.filter((write) => neighbours.every(({ showing }) => showing.has(write))),
+      begunAt: null,
+      hasServed: false,
       run: null,
+      createdAt: this.#now,
       startedAt: 0,
       servedAt: 0,
+      noticesCheckedAt: 0,
       wholeBytes: 0,
       isLate: this.#sites.has(machine.id),
       taken: [],
@@ -212,6 +214,10 @@ export class ProgressCheck {
       arrivals: known?.arrivals ?? new Arrivals((what) => network.recorder.reach(what)),
       offered: 0,
       spell: null,
+      upMs: 0,
+      downMs: 0,
+      silentUpMs: 0,
+      blockedMs: 0,
       noticeCheckedAt: 0,
     };
     site.from.set(peer, inbound);
@@ -224,15 +230,21 @@ export class ProgressCheck {
     const { sender, reference, arrivals } = inbound;
     const ends = [sender.machine, site.machine] as const;
     const [there, back] = [network.wire(ends[0].host, ends[1].host), network.wire(ends[1].host, ends[0].host)];
-    const isUp = !there.isCut && !back.isCut && ends.every((end) => end.isRunning && !end.host.process.isPaused);
+    const isHeard = !there.isCut && ends.every((end) => end.isRunning && !end.host.process.isPaused);
+    const isUp = isHeard && !back.isCut;
     const spell = isUp ? `${ends[0].runs} ${ends[1].runs} ${there.cuts + back.cuts}` : null;
     const wasUp = spell !== null && spell === inbound.spell;
     inbound.spell = spell;
+    inbound.upMs = wasUp ? inbound.upMs + LOOK_MS : 0;
+    inbound.downMs = isHeard ? 0 : inbound.downMs + LOOK_MS;
+    if (isHeard) inbound.silentUpMs += LOOK_MS;
+    const isBlocked = wasUp && there.isNarrowed && reference.hasUndelivered && arrivals.quietMs >= inbound.blockedMs;
+    inbound.blockedMs = isBlocked ? inbound.blockedMs + LOOK_MS : 0;
 
     const isWaiting = [...site.from.values()].some(
       (other) => other !== inbound && other.arrivals.isInSnapshot && other.arrivals.quietMs < OTHER_SNAPSHOT_MS,
     );
-    if (!wasUp || !this.#isDemanding) reference.down(LOOK_MS);
+    if (!wasUp || there.isNarrowed || back.isNarrowed || !this.#isDemanding) reference.down(LOOK_MS);
     else if (!isWaiting || arrivals.isInSnapshot) {
       const delayMs = (there.pace?.delayMs ?? 0) + (back.pace?.delayMs ?? 0);
       reference.up(LOOK_MS, { ...there.pace, delayMs });
@@ -244,7 +256,10 @@ export class ProgressCheck {
     }
 
     const { writes } = sender.showing;
-    for (const write of writes.slice(inbound.offered)) if (!site.showing.has(write)) reference.add(write);
+    const { id } = sender.machine;
+    const mayPass = ({ stamp }: StoryWrite): boolean => !this.#restricted.has(id) || replicaIdOf(stamp.origin) === id;
+    for (const write of writes.slice(inbound.offered))
+      if (!site.showing.has(write) && mayPass(write)) reference.add(write);
     inbound.offered = writes.length;
   }
 
@@ -256,8 +271,10 @@ export class ProgressCheck {
       for (const other of site.from.values()) inbound.arrivals.continueFrom(other.arrivals, arrival.batch);
       inbound.arrivals.took(arrival, (stamp) => (isDurable ? this.#byStamp.get(nameOf(stamp)) : undefined));
       if (arrival.batch.store !== null) inbound.reference.allowSnapshot(this.#sizesAt(inbound.sender));
-      if (site.hasBegun || !isDurable || (arrival.batch.store?.entries ?? arrival.batch.writes).length === 0) continue;
-      site.hasBegun = true;
+      if ((arrival.batch.store?.entries ?? arrival.batch.writes).length === 0) continue;
+      inbound.silentUpMs = 0;
+      if (site.begunAt !== null || !isDurable) continue;
+      site.begunAt = this.#now;
       if (site.awaited.length > 0) site.awaited = [...new Set([...site.awaited, ...inbound.sender.showing.writes])];
     }
   }
@@ -266,25 +283,42 @@ export class ProgressCheck {
     return { bytes: showing.bytes, overwrittenBytes: this.#overwrittenBytes, wholeBytes };
   }
 
-  /** A replica that has been whole serves its residents. A new one may refuse, but must not pass for empty. */
+  /** A replica that has been whole serves its residents. */
   #checkService(site: Site, isActive: boolean): void {
-    const { machine, showing, residents } = site;
-    const { recorder } = this.#parts.network;
+    const { machine, showing } = site;
     const intervalMs = site.run !== machine.runs ? 0 : isActive ? ACTIVE_LOOK_MS : IDLE_LOOK_MS;
+    site.awaited = site.awaited.filter((write) => !showing.has(write));
     if (!this.#isDemanding || this.#now < site.servedAt + intervalMs) return;
     site.servedAt = this.#now;
-    site.awaited = site.awaited.filter((write) => !showing.has(write));
-    if (site.awaited.length === 0) {
-      recorder.looked('progress-service');
-      const keys = new Set([showing.writes.at(-1)?.key ?? 'a', showing.writes[0]?.key ?? 'b']);
-      const refusal = residents.refusal([...keys]);
-      if (refusal !== null)
-        this.#fail('whole replica refuses its own users', machine.id, `it does not serve ${refusal}`);
-    } else if (site.hasBegun) {
-      const answer = residents.scan();
-      recorder.reach(answer === 'refused' ? 'first-syncs-refusing' : 'first-syncs-serving');
-      if (answer === 'empty') this.#fail('first sync passes for empty store', machine.id, 'a scan finds no key');
-    }
+    if (site.awaited.length > 0) return site.begunAt === null ? undefined : this.#checkFirstSync(site, site.begunAt);
+    this.#parts.network.recorder.looked('progress-service');
+    const refusal = refusalAt(site) ?? (site.residents.checksAbsentKey() ? null : 'a check of an absent key');
+    if (refusal !== null) this.#fail('whole replica refuses its own users', machine.id, `it does not serve ${refusal}`);
+  }
+
+  /** A new replica does not pass for empty while its first sync moves, and serves for good once that has stopped. */
+  #checkFirstSync(site: Site, begunAt: number): void {
+    const { machine, residents, from } = site;
+    const { plan, network } = this.#parts;
+    const answer = residents.scan();
+    const refusal = refusalAt(site);
+    network.recorder.reach(answer === 'refused' ? 'first-syncs-refusing' : 'first-syncs-serving');
+    const quietInRunMs = Math.min(...Array.from(from.values(), ({ arrivals }) => arrivals.quietInRunMs));
+    if (refusal !== null && (site.hasServed || quietInRunMs > FIRST_SYNC_MS + 2 * plan.compactMs))
+      this.#fail('stopped first sync refuses its users', machine.id, `it does not serve ${refusal}`);
+    // Until a transfer has shown that it lacks data, a replica may serve, and may still begin to wait.
+    site.hasServed ||= refusal === null && [...from.values()].some(({ arrivals }) => arrivals.isUnfinished);
+    // A replica that has run for that long before its first sync may have data of its own to serve.
+    if (this.#retires || begunAt - site.createdAt >= FIRST_SYNC_MS - LOOK_MS) return;
+
+    if (answer === 'empty' && this.#now - site.createdAt < FIRST_SYNC_MS)
+      this.#fail('first sync passes for empty store', machine.id, 'a scan finds no key');
+    site.required = site.required.filter((write) => !site.showing.has(write));
+    const [missing] = site.required;
+    if (missing === undefined) return;
+    if (refusal === null) network.recorder.reach('first-syncs-interrupted');
+    if (residents.checksAbsentKey())
+      this.#fail('first sync accepts an absent key', machine.id, `it lacks ${describeWrite(missing)}`);
   }
 
   #checkInbound(site: Site, inbound: Inbound): void {
@@ -302,10 +336,10 @@ export class ProgressCheck {
 
     this.#parts.network.recorder.looked('progress-bounds');
     if (late !== null && isReadable(machine, late) && machine.replica?.status.gaps.length !== 0)
-      this.#fail('gap does not close in time', where, `a session that has read ${describe(late)} is refused`);
+      this.#fail('gap does not close in time', where, `a session that has read ${describeWrite(late)} is refused`);
     else if (late !== null) {
       const what = arrivals.isInSnapshot ? 'snapshot' : 'write';
-      this.#fail(`${what} is not readable in time`, where, `the link could have carried ${describe(late)}`);
+      this.#fail(`${what} is not readable in time`, where, `the link could have carried ${describeWrite(late)}`);
     }
 
     const [hidden] = arrivals.hidden;
@@ -314,7 +348,7 @@ export class ProgressCheck {
     const { compactMs } = this.#parts.plan;
     const hasCompacted = this.#now - site.startedAt > compactMs + LOOK_MS;
     if (hasCompacted && arrivals.quietMs > HORIZONS * this.#horizonMs + COMPACTIONS * compactMs)
-      this.#fail('write stays hidden beyond the horizon', where, describe(hidden));
+      this.#fail('write stays hidden beyond the horizon', where, describeWrite(hidden));
     this.#checkNotice(site, inbound, hidden);
   }
 
@@ -329,17 +363,21 @@ export class ProgressCheck {
     withStatus(machine, ({ notices = [] }) => {
       this.#parts.network.recorder.reach('stuck-transfers');
       if (notices.some((notice) => names.some((name) => notice.includes(name)))) return;
-      const detail = `${describe(hidden)} has arrived, and is hidden`;
+      const detail = `${describeWrite(hidden)} has arrived, and is hidden`;
       this.#fail('a stuck transfer has no notice', `${machine.id} from ${sender}`, detail);
     });
   }
 
-  /** `kind` has six words, which name the violation. */
-  #fail(kind: string, where: string, detail: string): void {
+  readonly #fail: Fail = (kind, where, detail) => {
     if (this.#reported.has(`${kind} ${where}`)) return;
     this.#reported.add(`${kind} ${where}`);
     this.#parts.network.recorder.failed(`${kind}: ${where}: ${detail}`);
-  }
+  };
+}
+
+/** What a site refuses its residents; null if it serves all of them. */
+function refusalAt({ residents, showing: { writes } }: Site): string | null {
+  return residents.refusal([...new Set([writes.at(-1)?.key ?? 'a', writes[0]?.key ?? 'b'])]);
 }
 
 function withStatus(machine: SimMachine, take: (status: Status) => void): void {
@@ -352,8 +390,4 @@ function withStatus(machine: SimMachine, take: (status: Status) => void): void {
 
 function nameOf({ origin, acceptTime }: AcceptStamp): string {
   return `${acceptTime}@${origin}`;
-}
-
-function describe({ key, stamp, at }: StoryWrite): string {
-  return `the write of ${key} that ${replicaIdOf(stamp.origin)} accepted at ${at} ms`;
 }

@@ -32,6 +32,15 @@ const DAYS = { log: 7, snapshot: 12 };
 /** How an outpost's story continues when its link returns. */
 type Fate = 'stays' | 'gone' | 'replaced' | 'new';
 
+/** What else is special about the last outpost. Each is drawn for one story in this many. */
+const ONE_OF = { nat: 4, restricted: 5, late: 5, narrow: 12 };
+/** A replica is linked late only after it has been serving for this long. */
+const ESTABLISHED_MS = 330 * SECOND;
+/** Derives the seed of those draws from that of the story. */
+const SPECIALS = 0x5bd1e995;
+/** A narrow link passes requests and notices, and no batch. */
+const NARROW_BYTES = 700;
+
 /** Draws a story with lasting faults. */
 export function drawStory(seed: number): Plan {
   return new StoryDrawing(seed).plan();
@@ -91,6 +100,7 @@ class StoryDrawing {
     for (const id of ids) if (id !== last || fate !== 'gone') this.#drawNights(id);
     this.#drawFate(last, fate, (SECOND * backlogBytes) / pace.bytesPerSecond);
     this.#drawWeather();
+    const isNarrow = this.#drawSpecials(last, fate, links);
 
     return {
       seed: this.#seed,
@@ -102,8 +112,9 @@ class StoryDrawing {
       retryWindowMs: this.#pick([20, 60]) * SECOND,
       history: this.#random.below(8) === 0 ? 'whole' : 'pruned',
       antiEntropyMs: 10 * SECOND,
-      // Each period also compares all keys with a peer, which would take most of the time of a run.
-      compactMs: Math.round(0.8 * this.#dayMs),
+      // Each period also compares all keys with a peer, which would take most of the time of a run. But a
+      // replica notices a stall only once a period.
+      compactMs: isNarrow ? 20 * SECOND : Math.round(0.8 * this.#dayMs),
       maxDriftMs: 'default',
       limits: 'usual',
       group: 'none',
@@ -186,6 +197,24 @@ class StoryDrawing {
     if (fate !== 'replaced') return;
     this.#add(at, { kind: 'wipe', replica });
     this.#add(at + this.#between(SECOND, this.#dayMs), { kind: 'start', replica });
+  }
+
+  /** The outpost may be restricted, and either behind NAT or linked late. True if one of its links drops batches for a day. */
+  #drawSpecials(replica: string, fate: Fate, links: readonly (readonly [string, string])[]): boolean {
+    const random = seededRandom(this.#seed ^ SPECIALS);
+    const has = (what: keyof typeof ONE_OF): boolean => random.below(ONE_OF[what]) === 0;
+    const peers = links.filter(([, b]) => b === replica).map(([a]) => a);
+    if (has('restricted')) this.#add(0, { kind: 'restrict', replica });
+    if (has('nat')) this.#add(0, { kind: 'hide', replica });
+    else if (has('late') && fate !== 'new' && this.#fromMs > ESTABLISHED_MS) {
+      this.#add(2 * SECOND, { kind: 'put', client: clientOf(replica), key: `${replica}/opened`, value: 'yes' });
+      for (const from of peers) this.#add(this.#fromMs, { kind: 'meet', from, to: replica });
+    }
+    if (!has('narrow')) return false;
+    const ends = [peers[0] as string, replica];
+    const [from, to] = (random.below(2) === 0 ? ends : ends.toReversed()) as [string, string];
+    this.#add(this.#fromMs, { kind: 'narrow', from, to, bytes: NARROW_BYTES, forMs: this.#dayMs });
+    return true;
   }
 
   /** Until the links return, the clients' messages may be lost, repeated and reordered. */

@@ -52,6 +52,11 @@ export class ReferenceLink {
     this.#antiEntropyMs = antiEntropyMs;
   }
 
+  /** True if the receiver lacked a write at the last call of `overdue`. */
+  get hasUndelivered(): boolean {
+    return this.#queue.length > 0;
+  }
+
   add(write: StoryWrite): void {
     this.#end = Math.max(this.#end, this.#carried) + write.bytes;
     this.#queue.push({ write, end: this.#end });

@@ -42,6 +42,14 @@ export class Residents {
     return page === null ? 'devices and queries' : null;
   }
 
+  /** True if the replica evaluates a check of a key that nobody has written. The check fails, so nothing is written. */
+  checksAbsentKey(): boolean {
+    const { replica, wallMs } = this.#machine;
+    const write = new Session<KvOperation>('checker' as ClientId, []).write('never-written', { kind: 'delete' });
+    const reply = replica?.accept({ precondition: () => false, ...write }, wallMs);
+    return reply?.kind === 'refused' && reply.code === 'ERR_NODE';
+  }
+
   /** Lists the store, as a new session does. */
   scan(): 'refused' | 'empty' | 'keys' {
     const page = this.#machine.replica?.reader.scan(SCAN, this.#machine.wallMs);

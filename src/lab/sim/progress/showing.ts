@@ -1,4 +1,4 @@
-import type { Origin } from '../../../base/ids.js';
+import { type Origin, replicaIdOf } from '../../../base/ids.js';
 import { VersionVector } from '../../../kv/core/model/version-vector.js';
 import { type AcceptStamp, hasSameStamp } from '../../../kv/core/model/write.js';
 import type { SimMachine } from '../sim-machine.js';
@@ -19,6 +19,10 @@ export interface StoryWrite {
 
 /** The writes of a story by origin, each in the order of their stamps. */
 export type Story = ReadonlyMap<Origin, readonly StoryWrite[]>;
+
+export function describeWrite({ key, stamp, at }: StoryWrite): string {
+  return `the write of ${key} that ${replicaIdOf(stamp.origin)} accepted at ${at} ms`;
+}
 
 /** True if a new session at the replica reads the write, or one that has replaced it. */
 export function isReadable(machine: SimMachine, write: StoryWrite): boolean {

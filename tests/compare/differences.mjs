@@ -44,15 +44,23 @@ function* observed(before, now) {
       yield { aspect: 'result', node: step[1], before: result, now: now[at].result, ...context };
     for (const aspect of ASPECTS) {
       for (const node of Object.keys(nodes)) {
-        const pair = { before: nodes[node][aspect], now: now[at].nodes[node][aspect] };
-        const isNew = last.get(`${aspect} ${node}`) !== canonical(pair);
-        last.set(`${aspect} ${node}`, canonical(pair));
-        if (isNew && canonical(pair.before) !== canonical(pair.now)) yield { aspect, node, ...pair, ...context };
+        for (const [part, pair] of pairsOf(aspect, nodes[node][aspect], now[at].nodes[node][aspect])) {
+          const isNew = last.get(`${aspect} ${node} ${part}`) !== canonical(pair);
+          last.set(`${aspect} ${node} ${part}`, canonical(pair));
+          if (isNew && canonical(pair.before) !== canonical(pair.now)) yield { aspect, node, ...pair, ...context };
+        }
       }
     }
     const entries = { before: before[at].entries, now: now[at].entries };
     if (isLarge('entries', entries)) yield { aspect: 'entries', node: 'office', ...entries, ...context };
   }
+}
+
+/** Each notice is compared alone, since each has a rule of its own. */
+function pairsOf(aspect, before, now) {
+  if (aspect !== 'notices' || before === undefined) return [['', { before, now }]];
+  const only = (codes, code) => codes.filter((it) => it === code);
+  return [...new Set([...before, ...now])].map((code) => [code, { before: only(before, code), now: only(now, code) }]);
 }
 
 function isLarge(aspect, { before, now }) {

@@ -1,2 +1,141 @@
 /** The wanted differences in first syncs, sessions and notices. wanted.mjs describes an entry. */
-export const SYNC = [];
+
+const FIRST_SYNC_WAIT_MS = 5 * 60_000;
+const WRITES_AT_SHOP = /^(?:put|putIfAbsent|merge|delete|increment|highest|\w+Set|append|batch|checkAndPut|fill)$/;
+
+const stepsOf = ({ moments }) => moments.now.map(({ step }) => step);
+const isWait = ([verb, , ms]) => verb === 'wait' && ms >= FIRST_SYNC_WAIT_MS;
+const noticesAt = (moments, node) => moments.at(-1).nodes[node]?.notices ?? [];
+/** The replica that serves a node. */
+const serverOf = (node) => ({ tablet: 'shop', ana: 'office', ben: 'office' })[node] ?? node;
+
+/** True if only one of the releases, `before` or `now`, has this notice. */
+function hasOnly(difference, release, code) {
+  return difference.aspect === 'notices' && difference[release].includes(code);
+}
+
+/** True if a transfer between the shop and the office was cut, and the shop has been offline since. */
+function isCut(difference) {
+  const at = stepsOf(difference).findIndex(([verb, , how]) => verb === 'link' && how === 'cut');
+  return at >= 0 && difference.moments.now.slice(at).every(({ offline }) => offline.includes('shop'));
+}
+
+/** True if the earlier release has refused a call of this node, or kept its writes pending, that the later one has served. */
+function isServedNow({ aspect, before, now }) {
+  return aspect === 'pending' ? now < before : before === 'ERR_BEHIND' && now !== 'ERR_BEHIND';
+}
+
+/** True if the earlier release makes the node's server wait for a first sync, and the later one serves. */
+function endsWait(difference) {
+  const { aspect, node, moments } = difference;
+  if (!isCut(difference) || !noticesAt(moments.before, serverOf(node)).includes('catching-up')) return false;
+  // The writes of a device that no longer waits change the values at its server.
+  const waiting = moments.before.at(-1).nodes;
+  const hasPending = Object.keys(waiting).some(
+    (name) => serverOf(name) === serverOf(node) && waiting[name].pending > 0,
+  );
+  const isLoaded = aspect === 'values' && node === 'tablet';
+  return (
+    isServedNow(difference) ||
+    hasOnly(difference, 'before', 'catching-up') ||
+    (aspect === 'values' && hasPending) ||
+    isLoaded
+  );
+}
+
+/** True if the replica had data before the link: the office always has. */
+function hadData(difference) {
+  const steps = stepsOf(difference);
+  const before = steps.slice(
+    0,
+    steps.findIndex(([verb]) => verb === 'link'),
+  );
+  const hasWritten = before.some(([verb, node]) => WRITES_AT_SHOP.test(verb) && serverOf(node) === 'shop');
+  return serverOf(difference.node) !== 'shop' || hasWritten;
+}
+
+function hasWaitedSinceCut(difference) {
+  const steps = stepsOf(difference);
+  const waits = steps.slice(steps.findIndex(([verb]) => verb === 'link')).filter(([verb]) => verb === 'wait');
+  return waits.some(isWait) || waits.reduce((sum, [, , ms]) => sum + ms, 0) >= FIRST_SYNC_WAIT_MS;
+}
+
+const isCatchingUp = ({ moments, node }) => noticesAt(moments.now, serverOf(node)).includes('catching-up');
+
+/** True if the later release makes a new shop wait, or says that it is catching up, while the earlier one serves. */
+function beginsWait(difference) {
+  const { aspect, node, before, now } = difference;
+  if (serverOf(node) !== 'shop' || !isCut(difference) || !isCatchingUp(difference)) return false;
+  const isRefused = aspect === 'pending' ? now > before : now === 'ERR_BEHIND';
+  return isRefused || hasOnly(difference, 'now', 'catching-up');
+}
+
+/** True if the shop was linked before it had data and five minutes of uptime. */
+function isNewShop(difference) {
+  const steps = stepsOf(difference);
+  const opened = steps.findIndex(([verb, node]) => verb === 'open' && node === 'shop');
+  const alone = steps.slice(
+    opened,
+    steps.findIndex(([verb]) => verb === 'link'),
+  );
+  const uptimeMs = alone.reduce((sum, [verb, , ms]) => sum + (verb === 'wait' ? ms : 0), 0);
+  return uptimeMs < FIRST_SYNC_WAIT_MS || !hadData(difference);
+}
+
+export const SYNC = [
+  {
+    after: '0.7.0',
+    changelog: 'A replica that has been serving its own data no longer counts as new when it meets a peer.',
+    matches: (difference) => endsWait(difference) && hadData(difference) && !isCatchingUp(difference),
+    diverges: true,
+  },
+  {
+    after: '0.7.0',
+    changelog: 'A new replica whose first sync has stopped serves what it has after five minutes',
+    matches: (difference) => endsWait(difference) && hasWaitedSinceCut(difference) && isCatchingUp(difference),
+    diverges: true,
+  },
+  {
+    after: '0.7.0',
+    changelog: 'A replica that wrote only in its first five minutes counts as new',
+    matches: (difference) => beginsWait(difference) && isNewShop(difference) && hadData(difference),
+    diverges: true,
+  },
+  {
+    after: '0.7.0',
+    changelog: 'A first sync no longer ends with a pull from a restricted neighbour, with the horizon',
+    matches: (difference) =>
+      beginsWait(difference) &&
+      difference.moments.before.some((moment) => noticesAt([moment], 'shop').includes('catching-up')),
+    diverges: true,
+  },
+  {
+    after: '0.7.0',
+    changelog: 'The notice `unsent` stays while an upload is behind, and also covers writes that were compacted',
+    matches: (difference) =>
+      hasOnly(difference, 'now', 'unsent') &&
+      difference.moments.now.at(-1).offline.length > 0 &&
+      stepsOf(difference).some(([verb, , ms]) => verb === 'wait' && ms > 30 * 86_400_000),
+  },
+  {
+    after: '0.7.0',
+    changelog: 'A peer that has left, or is sending one large write, is no longer `stalled`',
+    matches: (difference) => hasOnly(difference, 'before', 'stalled') && isCut(difference),
+  },
+  {
+    after: '0.7.0',
+    changelog: 'A session that no reachable replica can serve gets `ERR_DEP` at its timeout.',
+    matches: ({ step, before, now }) => step[0] === 'roam' && before === 'ERR_TIMEOUT' && now === 'ERR_DEP',
+  },
+  {
+    after: '0.6.0',
+    changelog: 'A replica is read during its first sync',
+    matches: (difference) => beginsWait(difference) && isNewShop(difference),
+    diverges: true,
+  },
+  {
+    after: '0.6.0',
+    changelog: 'A long sync showed nothing until all of it had arrived.',
+    matches: (difference) => isCut(difference) && hasOnly(difference, 'before', 'unclaimed'),
+  },
+];

@@ -131,6 +131,7 @@ const ACTION_MEANINGS: Readonly<Record<Action['kind'], string>> = {
   skip: 'moves all wall clocks ahead at once, as a weekend does for machines that are off',
   join: 'starts a new replica',
   meet: 'creates the link only now; until then neither replica knows the other',
+  nat: 'from now on no other replica can connect to it; clients can',
   restrict: 'peers take only its own writes from the replica, for the whole run',
   horizon: 'sets how long the cluster waits for absent replicas before it compacts without them',
   retire: 'retires the replica, by a request to the replica AT',

@@ -158,6 +158,7 @@ const ACTIONS = {
   move: { replica: REPLICA },
   hide: { replica: REPLICA },
   unhide: { replica: REPLICA },
+  nat: { replica: REPLICA },
   disk: { replica: REPLICA, fault: DISK_FAULT },
   wipe: { replica: REPLICA },
   misstart: { replica: REPLICA, forMs: MS },

@@ -160,7 +160,8 @@ export class Channel<Service> {
     const { recorder, scheduler, calls } = this.#network;
     const { name, message, line } = request;
     const { endpoint } = to;
-    if (to.isHidden || to.address.host !== this.#address.host) return recorder.fault('out-of-reach');
+    const isShielded = to.isHidden || (to.isBehindNat && this.#from.endpoint !== null);
+    if (isShielded || to.address.host !== this.#address.host) return recorder.fault('out-of-reach');
     if (line.isSilent || endpoint?.process.isAsleep === true) return recorder.fault('silence');
     recorder.event(this.#network.numberOf(name), to.number, this.#from.number);
     if (endpoint === null || endpoint.process.isDead) {

@@ -38,6 +38,8 @@ export class Host<Service, Connection> {
   isOn = true;
   /** True if the host accepts no connections, as behind NAT. It can still open them. */
   isHidden = false;
+  /** True if only clients, which serve no calls themselves, can connect to it. */
+  isBehindNat = false;
   /** The time until which messages from the host are lost. */
   mutedUntil = 0;
   /** The number of its requests that arrive a second time. */

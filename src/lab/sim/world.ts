@@ -96,7 +96,7 @@ export class World {
     this.#expected = expectedCodes(plan);
     const meetings = plan.actions.map(({ action }) => action).filter((action) => action.kind === 'meet');
     this.#unmade = new Set(meetings.map(({ from, to }) => nameLink(from, to)));
-    this.#keepsLinks = plan.actions.some(({ action }) => action.kind === 'move' || action.kind === 'hide');
+    this.#keepsLinks = plan.actions.some(({ action }) => ['move', 'hide', 'nat'].includes(action.kind));
     const { tieBreak, clock, retryWindowMs, history, antiEntropyMs, compactMs } = plan;
     const kept = history === 'whole' ? { history } : {};
     this.#terms = { protocol: PROTOCOL_VERSION, cluster: 'simulated', tieBreak, clock, retryWindowMs, ...kept };
@@ -407,6 +407,10 @@ export class World {
       case 'hide':
         recorder.fault('hide');
         return this.network.hide(machine.host);
+      case 'nat':
+        recorder.fault('nat');
+        machine.host.isBehindNat = true;
+        return;
       case 'unhide':
         machine.host.isHidden = false;
         return;

@@ -103,6 +103,12 @@ export class Schedule<Op> {
     this.#parts.contact.heartbeat.signal();
   }
 
+  /** Records a batch of a long pull. The periodic push would wait for its end, and with it an upload that was cut. */
+  downloading(): void {
+    const { context, contact, pusher, hasAll } = this.#parts;
+    if (contact.pushes && context.settings.antiEntropyMs !== null && !hasAll()) pusher.pushSoon();
+  }
+
   /** Ends the backoff. The peer is back, so its link may work again too. */
   peerCalled(): void {
     this.#failingMs = this.#rejections = 0;

@@ -216,7 +216,7 @@ export class ProgressCheck {
       spell: null,
       upMs: 0,
       downMs: 0,
-      silentUpMs: 0,
+      silentUpMs: known?.silentUpMs ?? 0,
       blockedMs: 0,
       noticeCheckedAt: 0,
     };

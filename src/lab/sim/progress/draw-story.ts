@@ -205,7 +205,7 @@ class StoryDrawing {
     const has = (what: keyof typeof ONE_OF): boolean => random.below(ONE_OF[what]) === 0;
     const peers = links.filter(([, b]) => b === replica).map(([a]) => a);
     if (has('restricted')) this.#add(0, { kind: 'restrict', replica });
-    if (has('nat')) this.#add(0, { kind: 'hide', replica });
+    if (has('nat')) this.#add(fate === 'new' ? this.#fromMs : 0, { kind: 'nat', replica });
     else if (has('late') && fate !== 'new' && this.#fromMs > ESTABLISHED_MS) {
       this.#add(2 * SECOND, { kind: 'put', client: clientOf(replica), key: `${replica}/opened`, value: 'yes' });
       for (const from of peers) this.#add(this.#fromMs, { kind: 'meet', from, to: replica });

@@ -50,7 +50,7 @@ export class NoticeCheck {
       fail('stalled notice differs from the backlog', where, `the backlog is ${isStalled ? '' : 'not '}stalled`);
     if (!isStalled) {
       // A replica behind NAT hears nothing from such a peer, which is then unreachable.
-      if (!machine.host.isHidden && inbound.blockedMs > STALL_DUE_MS + STALL_DUE_PERIODS * compactMs)
+      if (!machine.host.isBehindNat && inbound.blockedMs > STALL_DUE_MS + STALL_DUE_PERIODS * compactMs)
         fail('a stalled sync has no notice', where, `no batch has passed in ${inbound.blockedMs} ms of contact`);
       return;
     }

@@ -15,6 +15,9 @@ import { checkedOnMissing, SessionRequests } from './session-requests.js';
 import { decodeToken } from './token.js';
 import type { ValueCodec } from './value-codec.js';
 
+/** Names an internal option of a session: the beginning of its client ID, by which Barista recognizes its writes. */
+export const CLIENT_PREFIX: unique symbol = Symbol('client prefix');
+
 /** Opens a session over a route. Without a codec its values are strings. */
 export function openSession<V>(route: Route, options: SessionOptions<V>): Session<V> {
   checkOptions(options, SESSION_OPTIONS, 'session');
@@ -56,8 +59,9 @@ export function openConflicts<V>(
  * Every session gets a new client id, so that sessions resumed from one token, and the session that issued it, never
  * give two writes the same name.
  */
-function openNeeds<V>(cluster: string, { token, guarantees }: SessionOptions<V>): Needs<KvOperation> {
-  const client = randomBytes(12).toString('base64url') as ClientId;
+function openNeeds<V>(cluster: string, options: SessionOptions<V> & { [CLIENT_PREFIX]?: string }): Needs<KvOperation> {
+  const { token, guarantees, [CLIENT_PREFIX]: prefix = '' } = options;
+  const client = (prefix + randomBytes(12).toString('base64url')) as ClientId;
   if (token === undefined) return new Needs(client, guaranteesOf(guarantees));
   if (guarantees !== undefined) {
     throw new BaristaError(

@@ -33,6 +33,7 @@ import {
   REPORTS_PROGRESS,
 } from '../net/thrift.js';
 import type { Turns } from '../net/turns.js';
+import { type ConfirmDrop, NO_HUB } from './confirm-drop.js';
 import { Deltas } from './deltas.js';
 import { applicationException } from './failure-codec.js';
 import { type AnswerFleet, NO_FLEET } from './fleet.js';
@@ -529,10 +530,12 @@ export function servedMethods(
   remains: Remains = NO_REMAINS,
   inspections: InspectionService = NO_INSPECTIONS,
   fleet: AnswerFleet = NO_FLEET,
+  confirmDrop: ConfirmDrop = NO_HUB,
 ): readonly ServedMethod[] {
   return Object.values(METHODS).map((method) => {
     const { call } = method;
     if (call === 'fleet') return served(method as Method<unknown, unknown>, fleet as Answer, metrics);
+    if (call === 'confirmDrop') return served(method as Method<unknown, unknown>, confirmDrop as Answer, metrics);
     if (call === 'remains') return served(method as Method<unknown, unknown>, remains as Answer, metrics);
     if (call === 'recordBackup') return served(method as Method<unknown, unknown>, recordBackup as Answer, metrics);
     if (call === 'inspect' || call === 'nextInspection') {

@@ -23,6 +23,7 @@ import { type Admitted, type Arrival, SecureListener } from '../net/secure-liste
 import { throttledLog } from '../net/throttled-log.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
 import { Turns } from '../net/turns.js';
+import type { ConfirmDrop } from './confirm-drop.js';
 import type { AnswerFleet } from './fleet.js';
 import type { InspectionService } from './inspection.js';
 import type { RecordBackup } from './record-backup.js';
@@ -43,6 +44,7 @@ export interface ListenOptions {
   readonly inspections?: InspectionService;
   /** Absent if the server keeps no records of the fleet. */
   readonly fleet?: AnswerFleet;
+  readonly confirmDrop?: ConfirmDrop;
   /** The server's certificates; absent: plain TCP without authentication. */
   readonly tls?: CredentialFiles | null;
   /** Overrides for the defaults in limits.ts. */
@@ -92,6 +94,7 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
       options.remains,
       options.inspections,
       options.fleet,
+      options.confirmDrop,
     ),
     onArriving: () => options.service.arriving(),
     frameBytesMax: options.frameBytesMax ?? FRAME_BYTES_MAX,

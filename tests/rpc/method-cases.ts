@@ -86,6 +86,7 @@ export const CALLS = [
     missingAttachments: { skip: 1 },
     checkAttachments: { after: 'k' },
     recordBackup: { ageMs: 5 },
+    confirmDrop: { entries: [{ key: 'k', stamp: '1@a#1', value: Uint8Array.of(0) }], resends: false },
     remains: { keys: ['a'], prefix: null, after: null, removesContent: false },
     inspect: { peer: 'van', question: { call: 'status', request: Uint8Array.of(0) }, budgetMs: 5 },
     nextInspection: { from: 'van', budgetMs: 1, number: 1, result: Uint8Array.of(0) },

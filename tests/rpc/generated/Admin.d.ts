@@ -112,6 +112,9 @@ import ReadAttachmentRequest = ttypes.ReadAttachmentRequest
 import ReadAttachmentReply = ttypes.ReadAttachmentReply
 import MissingAttachmentsRequest = ttypes.MissingAttachmentsRequest
 import MissingAttachmentsReply = ttypes.MissingAttachmentsReply
+import DropEntry = ttypes.DropEntry
+import ConfirmDropRequest = ttypes.ConfirmDropRequest
+import ConfirmDropReply = ttypes.ConfirmDropReply
 import RemainsRequest = ttypes.RemainsRequest
 import RemainsReply = ttypes.RemainsReply
 import CheckAttachmentsRequest = ttypes.CheckAttachmentsRequest
@@ -403,6 +406,16 @@ declare class Client {
      * Lists all members. Replicas up to 0.5.0 do not have this call.
      */
     fleet(request: EmptyMessage, callback?: (error: ttypes.Failure, response: FleetReply)=>void): void;
+
+    /**
+     * Asks the replica's hub whether it has some values, for `barista drop`. Replicas up to 0.7.0 do not have this call.
+     */
+    confirmDrop(request: ConfirmDropRequest): Promise<ConfirmDropReply>;
+
+    /**
+     * Asks the replica's hub whether it has some values, for `barista drop`. Replicas up to 0.7.0 do not have this call.
+     */
+    confirmDrop(request: ConfirmDropRequest, callback?: (error: ttypes.Failure, response: ConfirmDropReply)=>void): void;
   }
 
 declare class Processor {
@@ -428,4 +441,5 @@ declare class Processor {
     process_remains(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_inspect(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_fleet(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_confirmDrop(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
 }

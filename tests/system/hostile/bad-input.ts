@@ -57,6 +57,7 @@ const SERVICES: Readonly<Record<MethodName, ServiceName>> = {
   missingAttachments: 'replication',
   checkAttachments: 'admin',
   recordBackup: 'admin',
+  confirmDrop: 'admin',
   remains: 'admin',
   inspect: 'admin',
   nextInspection: 'replication',

@@ -189,6 +189,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   missingAttachments: { 1: i32(1) },
   checkAttachments: { 1: text('k') },
   recordBackup: { 1: i64(5) },
+  confirmDrop: { 1: list(WireType.struct, [struct({ 1: text('k'), 2: text('1@a#1'), 3: text('v') })]), 2: bool(false) },
   remains: {
     1: list(WireType.string, [text('k')]),
     2: text('k'),

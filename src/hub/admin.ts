@@ -12,6 +12,7 @@ import {
   reporterOf,
   type Site,
 } from './engine.js';
+import { HELD_KEYS, unwrappedKeyOf } from './held-rows.js';
 import { FEEDS_PER_SITE_MAX, PREFIXES_PER_SITE_MAX } from './limits.js';
 import { tombstoneOf } from './site/state-codec.js';
 import { hashOfToken, newToken } from './worker/credentials.js';
@@ -123,9 +124,25 @@ export async function retryRows(engine: Engine, name: string): Promise<number> {
 
 /** Lists the keys of a site with this prefix of which the hub has or had a value, apart from Barista's own. */
 export async function* keysUnder(engine: Engine, site: string, prefix: string): AsyncGenerator<KeyCount> {
+  const held = new Map<string, number>();
+  for await (const { key } of storedKeysUnder(engine, site, HELD_KEYS + prefix)) {
+    const [row] = await engine.statesOf(site, [key]);
+    const own = unwrappedKeyOf(key);
+    if (own?.startsWith(prefix) === true && row?.state !== undefined)
+      held.set(own, (held.get(own) ?? 0) + Number(row.value !== null));
+  }
+
+  for await (const { key, count } of storedKeysUnder(engine, site, prefix)) {
+    if (!isReservedKey(key)) yield { key, count: count + (held.get(key) ?? 0) };
+    held.delete(key);
+  }
+  for (const [key, count] of held) if (!isReservedKey(key)) yield { key, count };
+}
+
+async function* storedKeysUnder(engine: Engine, site: string, prefix: string): AsyncGenerator<KeyCount> {
   for (let after: string | null = ''; after !== null; ) {
     const { keys, next } = await engine.keysUnder(site, prefix, after);
-    yield* keys.filter(({ key }) => !isReservedKey(key));
+    yield* keys;
     after = next;
   }
 }
@@ -149,7 +166,10 @@ export async function eraseKey(
 ): Promise<Erased & { readonly isKnown: boolean }> {
   const [row = null] = await engine.statesOf(site.name, [key]);
   const erased = await engine.erase(site.name, key, row === null ? undefined : tombstoneOf(row));
-  return { isKnown: row !== null || erased.count > 0, ...erased };
+  let { count } = erased;
+  for await (const held of site.revocations == null ? [] : storedKeysUnder(engine, site.name, `${HELD_KEYS}${key}\0`))
+    if (unwrappedKeyOf(held.key) === key) count += (await engine.erase(site.name, held.key)).count;
+  return { isKnown: row !== null || count > 0, count, isAtSite: erased.isAtSite };
 }
 
 /** Returns the contacts that a replica ID or an origin matches. Throws ERR_HUB if there are none. */

@@ -17,6 +17,10 @@ export interface Row extends Entry {
   readonly state?: Uint8Array | undefined;
   /** Set in a delete that stands for a value which expired before it was sent. */
   readonly isMissed?: boolean | undefined;
+  /** In a delete: true if it is a drop, which always archives the value. Absent if its sender could not tell. */
+  readonly isDropped?: boolean | undefined;
+  /** Set in a stored delete that stands for a value which the operator has erased, and the site still has. */
+  readonly isErased?: boolean | undefined;
 }
 
 /** The latest put or delete of a key in a feed. */
@@ -57,7 +61,12 @@ export interface Report {
   readonly members?: readonly string[];
   /** The certificate of its connection, in base64. The worker adds it. */
   readonly certificate?: string | undefined;
+  /** When the hub had which writes of the site. The worker adds them. */
+  readonly receipts?: readonly Receipt[] | undefined;
 }
+
+/** At this Unix time, in milliseconds, the hub had received writes of these origins up to these accept times. */
+export type Receipt = readonly [at: number, reached: readonly (readonly [origin: string, time: number])[]];
 
 /** The last report of a replica that was not part of a page. Times are in Unix milliseconds of the engine. */
 export interface Contact {
@@ -74,6 +83,13 @@ export interface Rejections {
   readonly count: number;
   readonly key: string;
   readonly reason: string;
+}
+
+/** Why a worker has refused a connection. The time is in Unix milliseconds of the engine. */
+export interface Refusal {
+  readonly cluster: string;
+  readonly reason: string;
+  readonly at: number;
 }
 
 export interface Page {
@@ -129,8 +145,11 @@ export interface KeyCount {
 export interface Revocations {
   /** The records that the site's CA has signed about them. */
   readonly records: readonly string[];
-  /** The origins of these replicas, each with the accept time up to which a member has accepted its writes. */
-  readonly barred: readonly (readonly [origin: string, upTo: number])[];
+  /**
+   * The origins of these replicas, each with the accept time up to which the site takes its writes, and that up to which
+   * the operator has rejected the later ones.
+   */
+  readonly barred: readonly (readonly [origin: string, upTo: number, rejectedUpTo?: number])[];
 }
 
 export interface Credentials extends Pick<Registration, 'tokenHash' | 'authority'> {
@@ -175,8 +194,13 @@ export interface Engine {
   sitesOf(cluster: string): Promise<readonly Site[]>;
   /** The credentials of the sites that were registered at this time or later. */
   credentials(since: number): Promise<readonly Credentials[]>;
-  /** Records a cluster that has no site. Once it is dismissed, it stays so. Of the others, the oldest may be dropped. */
-  noteUnknown(cluster: string, isDismissed: boolean): Promise<void>;
+  /**
+   * Records a cluster that has no site, or with a `reason` one whose site has refused it. Once it is dismissed, it stays
+   * so. Of the others, the oldest may be dropped.
+   */
+  noteUnknown(cluster: string, isDismissed: boolean, reason?: string): Promise<void>;
+  /** The last refusal of each recorded cluster that has a reason. */
+  refusals(): Promise<readonly Refusal[]>;
   /** The recorded clusters that are not dismissed. They may have a site by now. */
   unknown(): Promise<readonly string[]>;
   /** Renames a site, and sets `renamedFrom`. Its rows stay under the former name. False if the name is taken. */
@@ -228,6 +252,8 @@ export interface Engine {
     after: string,
   ): Promise<{ readonly keys: readonly KeyCount[]; readonly next: string | null }>;
   get(site: string, key: string): Promise<Row | null>;
+  /** The value of a key that was archived last, apart from rejected ones. */
+  lastArchived(site: string, key: string): Promise<Row | null>;
   /** Returns a page of the rows that follow the key `after`, in an order of the engine. '' precedes all keys. */
   rows(site: string, after: string): Promise<readonly Row[]>;
   /** Like `rows`, with the states, and with deleted, rejected and internal rows. */
@@ -249,7 +275,7 @@ export interface Engine {
 
 /** Workers refuse another version. A revision only adds to the schema, so workers of earlier ones keep running. */
 export const SCHEMA_VERSION = 1;
-export const SCHEMA_REVISION = 4;
+export const SCHEMA_REVISION = 5;
 
 /** Two states of a key include the same writes if they share this many leading bytes. */
 export const STATE_HEAD_BYTES = 11;

@@ -43,8 +43,15 @@ export const UNKNOWN_SITE_NOTED_MS = 60_000;
 /** The size of the records about a site's revoked replicas. Beyond it, the hub drops the oldest. */
 export const REVOCATION_BYTES_MAX = 512 * KIB;
 
+/** The number of times at which the hub remembers what it had of a replica. Older ones lie further apart. */
+export const RECEIPTS_MAX = 24;
+/** The size of the record with which a replica shows that its revocation was lifted. It travels in an HTTP header. */
+export const LIFT_BYTES_MAX = 4 * KIB;
+
 /** The number of values about which a site asks at once before it drops them. It fits into one batch of checks. */
 export const HELD_KEYS_MAX = 128;
+/** The number of drops that wait for the hub at one replica. */
+export const DROPS_WAITING_MAX = 16;
 
 /** The length of the problem that a site reports. */
 export const PROBLEM_LENGTH_MAX = 1_000;

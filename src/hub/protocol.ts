@@ -5,6 +5,7 @@ import { checkId, checkKey, checkValue, hasControlCharacter } from '../base/chec
 import { BaristaError, type ErrorCode, isErrorCode, messageOf } from '../base/errors.js';
 import { ORIGINS_MAX } from '../base/limits.js';
 import type { Position, Report, Revocations, Row } from './engine.js';
+import { unwrappedKeyOf } from './held-rows.js';
 import {
   FEEDS_PER_SITE_MAX,
   HELD_KEYS_MAX,
@@ -27,6 +28,8 @@ export const FIRST_SUBPROTOCOL = 'barista-hub.1';
 export const SITE_HEADER = 'barista-site';
 /** The request header with the replica's certificate, in base64. It proves nothing, but shows a revoked key behind a proxy. */
 export const CERTIFICATE_HEADER = 'barista-certificate';
+/** The request header with the record that has lifted the replica's revocation, in base64. */
+export const LIFT_HEADER = 'barista-lift';
 
 export type Request =
   /** Asks for the site's position and feeds. A report also counts as a contact. */
@@ -36,8 +39,10 @@ export type Request =
   | { readonly call: 'sweep'; readonly after: string }
   /** Asks for the stored rows with the keys of the message's rows. */
   | { readonly call: 'fetch'; readonly bytesMax: number }
-  /** Asks whether the hub has these values, and would archive them. Each of the message's rows has a value's digest. */
+  /** Asks whether the hub has these values, and would archive them. Each of the message's rows has a value's digest and stamp. */
   | { readonly call: 'holds' }
+  /** Like `holds`, with the values themselves. The hub first stores those that head office has removed. */
+  | { readonly call: 'resend' }
   /** Adds the site's records about revoked replicas. `held` covers the writes that the caller has accepted. */
   | { readonly call: 'revocations'; readonly records: readonly string[]; readonly held: NonNullable<Report['seen']> }
   /** Asks for the next stored rows that have a write after the accept time `since`. */
@@ -60,6 +65,13 @@ export interface Peer {
   readonly isConcurrent: boolean;
 }
 
+/** What the hub knows of the values that a site wants to drop. Each list has an item for each row of the call. */
+export interface Holdings {
+  readonly held: readonly boolean[];
+  /** True if the hub has received the value, and head office has removed every trace of it. Workers of 0.7.0 omit it. */
+  readonly removed?: readonly boolean[] | undefined;
+}
+
 export interface Replies {
   readonly state: {
     readonly position: Position;
@@ -71,8 +83,8 @@ export interface Replies {
     /** The `digestOfRevocations`. Absent if the worker does not know the call `revocations`. */
     readonly revocations?: string;
   };
-  /** For each row of the call, whether the hub has its value. */
-  readonly holds: { readonly held: readonly boolean[] };
+  readonly holds: Holdings;
+  readonly resend: Holdings;
   readonly revocations: Revocations;
   readonly commit: { readonly isCommitted: boolean };
   readonly sweep: { readonly next: string | null };
@@ -129,13 +141,17 @@ const HAS_VALUE = 1;
 const EXPIRES = 2;
 const HAS_STATE = 4;
 const IS_MISSED = 8;
+/** A delete has one of these two flags, unless its sender runs release 0.7.0 or earlier. */
+const IS_DROPPED = 16;
+const IS_NOT_DROPPED = 32;
 
 /** Compresses each message separately. WebSocket's own compression would keep 300 kB for each connection. */
 export function encodeMessage(head: Request | Response, rows: readonly Row[] = []): Uint8Array {
   const writer = new ByteWriter();
   writer.text(JSON.stringify(head));
-  for (const { key, value, stamp, expires, state, isMissed } of rows) {
-    const extras = (state === undefined ? 0 : HAS_STATE) | (isMissed === true ? IS_MISSED : 0);
+  for (const { key, value, stamp, expires, state, isMissed, isDropped } of rows) {
+    const drop = isDropped === undefined ? 0 : isDropped ? IS_DROPPED : IS_NOT_DROPPED;
+    const extras = (state === undefined ? 0 : HAS_STATE) | (isMissed === true ? IS_MISSED : 0) | drop;
     writer.number((value === null ? 0 : HAS_VALUE) | (expires === null ? 0 : EXPIRES) | extras);
     writer.text(key);
     writer.text(stamp);
@@ -176,7 +192,8 @@ export function decodeMessage(bytes: Uint8Array): Message<unknown> & { readonly 
       const value = flags & HAS_VALUE ? reader.view() : null;
       const expires = flags & EXPIRES ? reader.number() : null;
       const state = flags & HAS_STATE ? reader.view() : undefined;
-      rows.push({ key, value, stamp, expires, state, isMissed: (flags & IS_MISSED) !== 0 });
+      const isDropped = flags & (IS_DROPPED | IS_NOT_DROPPED) ? (flags & IS_DROPPED) !== 0 : undefined;
+      rows.push({ key, value, stamp, expires, state, isMissed: (flags & IS_MISSED) !== 0, isDropped });
     }
     return { head, rows, size: body.length };
   } catch (cause) {
@@ -187,14 +204,17 @@ export function decodeMessage(bytes: Uint8Array): Message<unknown> & { readonly 
 /** Validates a message from a site, and drops unknown fields. Throws ERR_PROTOCOL. */
 export function requestOf({ head, rows }: Message<unknown>): Request {
   const { call, report, wantsPeers, follows, position, after, since, feed, feeds, bytesMax: asked } = fieldsOf(head);
-  const isAfterKey = typeof after === 'string' && (after === '' || checkKey(after) === null);
+  const isAfterKey = typeof after === 'string' && (after === '' || checkRowKey(after) === null);
   const bytesMax = isCount(asked) ? Math.min(asked, PAGE_BYTES_MAX) : PAGE_BYTES_MAX;
   if (call === 'state') return { call, report: report === null ? null : reportOf(report), wantsPeers: !!wantsPeers };
   if (call === 'sweep' && isAfterKey) return { call, after };
   if (call === 'scan' && isAfterKey && isCount(since)) return { call, after, since, bytesMax };
   const hasKeys = (): boolean => rows.length > 0 && rows.every(({ key }) => checkKey(key) === null);
   if (call === 'fetch' && hasKeys()) return { call, bytesMax };
-  if (call === 'holds' && hasKeys() && rows.length <= HELD_KEYS_MAX) return { call };
+  if ((call === 'holds' || call === 'resend') && hasKeys() && rows.length <= HELD_KEYS_MAX) {
+    checkRows(rows);
+    return { call };
+  }
   if (call === 'revocations') {
     const { records, held } = fieldsOf(head);
     if (isListOf(records, (text) => typeof text === 'string') && isListOf(held, isVectorEntry))
@@ -206,15 +226,25 @@ export function requestOf({ head, rows }: Message<unknown>): Request {
     if (isList && feeds.includes(feed)) return { call, feed, feeds, after, bytesMax };
   }
   if (call !== 'commit' || !isId(follows)) throw malformed('unknown call, or invalid arguments');
+  checkRows(rows);
+  return { call, follows, position: positionOf(position), report: reportOf(report) };
+}
+
+/** The key of a held row is longer than the key that it stands for. */
+function checkRowKey(key: string): BaristaError | null {
+  const unwrapped = unwrappedKeyOf(key);
+  return unwrapped === null ? checkKey(key) : (checkKey(unwrapped) ?? checkKey(key.replace(unwrapped, '')));
+}
+
+function checkRows(rows: readonly Row[]): void {
   for (const { key, value, stamp, expires, state } of rows) {
     if ((state?.length ?? 0) > STATE_BYTES_MAX) throw malformed('oversized state');
-    const wrong = checkKey(key) ?? (value === null ? null : checkValue(value));
+    const wrong = checkRowKey(key) ?? (value === null ? null : checkValue(value));
     if (wrong !== null) throw malformed(wrong.message);
     if (stamp.length > STAMP_LENGTH_MAX || hasControlCharacter(stamp)) throw malformed('invalid stamp');
     if ((expires ?? 0) > DATE_MS_MAX) throw malformed('invalid expiry');
   }
   if (new Set(rows.map(({ key }) => key)).size < rows.length) throw malformed('a page has a key twice');
-  return { call, follows, position: positionOf(position), report: reportOf(report) };
 }
 
 export function digestOfValue(value: Uint8Array): Uint8Array {

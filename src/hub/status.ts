@@ -1,6 +1,15 @@
 import { compareKeys } from '../base/ids.js';
 import { formatCount, quoted } from '../base/printable.js';
-import { type Contact, type Engine, lagOf, type Position, type Rejections, reporterOf, type Site } from './engine.js';
+import {
+  type Contact,
+  type Engine,
+  lagOf,
+  type Position,
+  type Refusal,
+  type Rejections,
+  reporterOf,
+  type Site,
+} from './engine.js';
 import { decodeCursor } from './site/cursor.js';
 
 /** A replica counts as present while its last contact is at most this much older than the latest of its site. */
@@ -29,29 +38,40 @@ export interface SiteStatus {
   /** For each feed, whether the site has applied all of it. */
   readonly feeds: Readonly<Record<string, boolean>>;
   readonly problem: string | null;
+  /** Why the hub has refused a replica since the site's last contact. Anybody can cause that, so it is no problem. */
+  readonly refusal: string | null;
   readonly revoked: boolean;
+  /** The last change of the site's registration; null if that is unknown. */
+  readonly registered: Date | null;
   /** The number of rows that are set aside. */
   readonly rejected: number;
   readonly prefixes: readonly string[] | null;
+  /** The archived prefixes; null if the site has never had that setting. */
+  readonly archive: readonly string[] | null;
   readonly replicas: readonly ReplicaStatus[];
 }
 
 /** Reads the status of all sites, and of the clusters that were refused because they have none. */
 export async function readStatus(
-  engine: Pick<Engine, 'sites' | 'contacts' | 'rejections' | 'unknown' | 'heads'>,
+  engine: Pick<Engine, 'sites' | 'contacts' | 'rejections' | 'unknown' | 'refusals' | 'heads'>,
 ): Promise<readonly SiteStatus[]> {
   // The heads are read last, so that no report is ahead of them unless the engine has lost entries.
   const contacts = await engine.contacts(null);
   const sites = await engine.sites();
   const rejections = await engine.rejections();
   const unknown = await engine.unknown();
+  const refusals = (await engine.refusals()).toSorted((a, b) => b.at - a.at);
   const heads = await engine.heads();
   const bySite = new Map(sites.map(({ name }) => [name, [] as Contact[]]));
   for (const contact of contacts) bySite.get(contact.site)?.push(contact);
   const rejected = new Map(rejections.map((one) => [one.site, one]));
   const names = new Set(sites.flatMap(({ name, cluster }) => [name, cluster]));
   return [
-    ...sites.map((site) => statusOf(site, bySite.get(site.name) ?? [], heads, rejected.get(site.name))),
+    ...sites.map((site) => {
+      const status = statusOf(site, bySite.get(site.name) ?? [], heads, rejected.get(site.name));
+      const refusal = refusals.find(({ cluster }) => cluster === site.name || cluster === site.cluster);
+      return { ...status, refusal: describeRefusal(refusal, status) };
+    }),
     ...unknown.filter((cluster) => !names.has(cluster)).map(unknownStatusOf),
   ];
 }
@@ -66,10 +86,11 @@ function statusOf(
   contacts: readonly Contact[],
   heads: ReadonlyMap<string, number>,
   rejections: Rejections | undefined,
-): SiteStatus {
+): Omit<SiteStatus, 'refusal'> {
   const { name, feeds, tokenHash, authority, prefixes } = site;
   const barred = new Set(site.revocations?.barred.map(([origin]) => origin));
-  const all = withLastPage(site, contacts).filter(({ report }) => !barred.has(reporterOf(report)));
+  const heard = withLastPage(site, contacts);
+  const all = heard.filter(({ report }) => !barred.has(reporterOf(report)));
   const lines = all.filter((line) => !all.some((other) => hasEnded(line, other)));
   const [latest] = lines.toSorted((a, b) => b.contactAt - a.contactAt);
   const isPresent = ({ contactAt }: Contact): boolean => contactAt + PRESENT_MS >= (latest?.contactAt ?? 0);
@@ -84,6 +105,7 @@ function statusOf(
     ...(site.renamedFrom === null
       ? []
       : [`the rename is unfinished. Run \`barista hub rename ${site.renamedFrom} ${name}\` again.`]),
+    ...(all.length === 0 ? allRevoked(heard) : []),
     ...twoClusters(lines.filter(isPresent)),
     ...counted.filter((line) => !isPresent(line)).flatMap((line) => lostBacklog(line, lines.filter(isPresent))),
     ...of(counted).flatMap(({ problem }) => problem ?? []),
@@ -102,8 +124,10 @@ function statusOf(
     feeds: Object.fromEntries(feeds.map((feed) => [feed, hasFeed(feed)])),
     problem: problems.size === 0 ? null : [...problems].join(' '),
     revoked: tokenHash === null && authority === null,
+    registered: site.registeredAt === 0 ? null : new Date(site.registeredAt),
     rejected: rejections?.count ?? 0,
     prefixes,
+    archive: site.archived ?? null,
     replicas: of(lines).sort((a, b) => compareKeys(a.replica, b.replica)),
   };
 }
@@ -113,7 +137,29 @@ function unknownStatusOf(site: string): SiteStatus {
     'a replica was refused, because the hub has no site of this name. If a restore of the database has lost the site, ' +
     'run `barista hub add` again, and install the new token. Otherwise dismiss this with `barista hub remove`.';
   const unheard = { replica: null, contact: null, caughtUp: null, backlog: null };
-  return { site, ...unheard, feeds: {}, problem, revoked: false, rejected: 0, prefixes: null, replicas: [] };
+  const unregistered = { feeds: {}, revoked: false, registered: null, prefixes: null, archive: null };
+  return { site, ...unheard, ...unregistered, problem, refusal: null, rejected: 0, replicas: [] };
+}
+
+function describeRefusal(
+  refusal: Refusal | undefined,
+  { contact, revoked }: Omit<SiteStatus, 'refusal'>,
+): string | null {
+  if (refusal === undefined || refusal.at < (contact?.getTime() ?? 0)) return null;
+  const reason = revoked
+    ? 'the site is revoked. `barista hub add` with --new-token or --site-ca admits it again'
+    : refusal.reason;
+  return `a replica was refused at ${new Date(refusal.at).toISOString()}: ${reason}.`;
+}
+
+/** Explains a site whose only contacts are those of revoked replicas. */
+function allRevoked(lines: readonly Contact[]): readonly string[] {
+  if (lines.length === 0) return [];
+  const ids = [...new Set(lines.map(({ report }) => report.replica))].join(', ');
+  return [
+    `the site has revoked replica ${ids}, so the hub refuses it, and no other replica has connected. ` +
+      'Start another with --hub, or undo a mistaken revocation at the site with `barista limit --lift`.',
+  ];
 }
 
 /** The report in a page is stored with the site, and may be newer than the contact of its replica. */

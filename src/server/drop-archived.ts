@@ -1,11 +1,16 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { referenceIn } from '../attachments/reference.js';
 import { checkKey } from '../base/checks.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
 import { withExtraAdvice } from '../base/extra-advice.js';
 import { binary } from '../client/session/binary-codec.js';
+import { CLIENT_PREFIX } from '../client/session/open-session.js';
 import type { Session } from '../client/session/session.js';
+import type { Row } from '../hub/engine.js';
 import { HELD_KEYS_MAX } from '../hub/limits.js';
-import { digestOfValue, type HubCalls } from '../hub/protocol.js';
+import { digestOfValue, type Holdings } from '../hub/protocol.js';
+import { dropClientOf } from '../hub/site/drops.js';
+import { type AcceptStamp, nameStamp } from '../kv/core/model/write.js';
 import { monotonicMs } from '../net/system.js';
 
 /** The size of the values that one batch checks, unless it has only one. */
@@ -23,22 +28,38 @@ export interface DropOptions {
   readonly before: string;
   /** True to count the keys, and delete nothing. */
   readonly dryRun?: boolean;
+  /** The hub has no content of attachments, so their keys stay by default. `discard` drops them, and destroys the content. */
+  readonly attachments?: 'keep' | 'discard';
 }
 
 export interface Dropped {
   /** The number of deleted keys. The hub moves their values to its archive. */
   readonly dropped: number;
-  /** The number of keys in the range that stay, because the hub does not have their present values. */
+  /** The number of keys in the range that stay, because the hub does not have their present values or content. */
   readonly kept: number;
+  /** How many of the kept keys are attachments; absent if none are. */
+  readonly attachments?: number;
+}
+
+export type KeyOutcome = 'dropped' | 'lacking' | 'attachment';
+
+type DropCall = 'holds' | 'resend';
+
+/** The way of a drop to the hub: a connection of its own, or that of a replica. */
+export interface DropCalls {
+  call(request: { readonly call: DropCall }, rows: readonly Row[]): Promise<{ readonly head: Holdings }>;
 }
 
 interface Entry {
   readonly key: string;
   readonly value: Uint8Array;
+  readonly stamp: AcceptStamp;
 }
 
 /** Throws ERR_OPTION unless the options name a range. A date without its prefix would match no key, or all. */
-export function checkRange({ prefix, before }: DropOptions): void {
+export function checkRange({ prefix, before, attachments = 'keep' }: DropOptions): void {
+  if (attachments !== 'keep' && attachments !== 'discard')
+    throw new BaristaError('ERR_OPTION', "attachments must be 'keep' or 'discard'");
   const isKey = (key: unknown): boolean => typeof key === 'string' && checkKey(key) === null;
   if (isKey(prefix) && isKey(before) && before.startsWith(prefix)) return;
   const advice = 'For example, use the prefix sale/ and the bound sale/2027-03-01.';
@@ -47,25 +68,38 @@ export function checkRange({ prefix, before }: DropOptions): void {
 
 /**
  * Deletes the keys of a range whose present values the hub has and archives. It compares the values themselves, so it
- * relies on no date, cursor or clock, whichever replica has written or sent them. `onKey` gets each key's outcome.
+ * relies on no date or clock, whichever replica has written or sent them. `onKey` gets each key's outcome.
  */
 export async function dropArchived(
   store: { session(options: { readonly codec: typeof binary }): Session<Uint8Array> },
-  hub: HubCalls,
-  { prefix, before, dryRun = false }: DropOptions,
-  onKey: (key: string, isDropped: boolean) => void = () => undefined,
+  hub: DropCalls,
+  { prefix, before, dryRun = false, attachments = 'keep' }: DropOptions,
+  onKey: (key: string, outcome: KeyOutcome) => void = () => undefined,
 ): Promise<Dropped> {
-  const session = store.session({ codec: binary });
-  const total = { dropped: 0, kept: 0 };
+  const options = { codec: binary, [CLIENT_PREFIX]: dropClientOf(prefix) };
+  const session = store.session(options);
+  const isSpared = ({ value }: Entry): boolean => attachments === 'keep' && referenceIn(value) !== null;
+  const total = { dropped: 0, lacking: 0, attachment: 0 };
   // On a slow link, the hub's answers may take longer than a replica keeps a snapshot.
   for await (const group of groupsOf(session.collection('').scan({ prefix, before, snapshot: false }))) {
-    const held = await heldAmong(hub, group);
+    const spared = new Set(group.filter(isSpared));
+    const held = await heldAmong(
+      hub,
+      group.filter((entry) => !spared.has(entry)),
+      dryRun,
+    );
     const dropped = new Set(dryRun ? held : await deleteUnchanged(session, held));
-    for (const entry of group) onKey(entry.key, dropped.has(entry));
-    total.dropped += dropped.size;
-    total.kept += group.length - dropped.size;
+    const left = group.filter((entry) => !dropped.has(entry) && !spared.has(entry)).map(({ key }) => key);
+    // Another drop, or a recovery from the hub, may have deleted a key meanwhile.
+    const present = left.length === 0 ? new Map() : await session.collection('').getMany(left);
+    for (const entry of group.filter((it) => dropped.has(it) || spared.has(it) || present.has(it.key))) {
+      const outcome = dropped.has(entry) ? 'dropped' : spared.has(entry) ? 'attachment' : 'lacking';
+      total[outcome] += 1;
+      onKey(entry.key, outcome);
+    }
   }
-  return total;
+  const { dropped, lacking, attachment } = total;
+  return { dropped, kept: lacking + attachment, ...(attachment > 0 && { attachments: attachment }) };
 }
 
 async function* groupsOf(entries: AsyncIterable<Entry>): AsyncGenerator<readonly Entry[]> {
@@ -83,13 +117,26 @@ async function* groupsOf(entries: AsyncIterable<Entry>): AsyncGenerator<readonly
   if (group.length > 0) yield group;
 }
 
-async function heldAmong(hub: HubCalls, entries: readonly Entry[]): Promise<readonly Entry[]> {
-  const digests = entries.map(({ key, value }) => ({ key, value: digestOfValue(value), stamp: '', expires: null }));
+/** Returns the entries that the hub has. Those that head office has removed are first sent again, except in a dry run. */
+async function heldAmong(hub: DropCalls, entries: readonly Entry[], isDryRun: boolean): Promise<readonly Entry[]> {
+  const { held, removed = [] } = await ask(hub, 'holds', entries);
+  const lost = entries.filter((_, i) => removed[i] === true);
+  const again = isDryRun ? null : await ask(hub, 'resend', lost);
+  return [...entries.filter((_, i) => held[i] === true), ...lost.filter((_, i) => again?.held[i] ?? isDryRun)];
+}
+
+async function ask(hub: DropCalls, call: DropCall, entries: readonly Entry[]): Promise<Holdings> {
+  if (entries.length === 0) return { held: [] };
+  const rows = entries.map(({ key, value, stamp }) => ({
+    key,
+    value: call === 'holds' ? digestOfValue(value) : value,
+    stamp: nameStamp(stamp),
+    expires: null,
+  }));
   const end = monotonicMs() + RETRIES_MS_MAX;
   for (let attempt = 1; ; attempt++) {
     try {
-      const { head } = await hub.call({ call: 'holds' }, digests);
-      return entries.filter((_, i) => head.held[i] === true);
+      return (await hub.call({ call }, rows)).head;
     } catch (thrown) {
       const error = toBaristaError(thrown);
       if (error.code === 'ERR_PROTOCOL')

@@ -1,66 +1,105 @@
 import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { withExtraAdvice } from '../../base/extra-advice.js';
-import { promised } from '../../base/outcome.js';
-import { HubLink } from '../../hub/site/link.js';
-import type { Status } from '../../kv/core/messages/admin.js';
+import type { HubLink } from '../../hub/site/link.js';
 import { secureDialer } from '../../net/secure-dialer.js';
-import { CredentialFiles } from '../../net/tls/credential-files.js';
 import { ReplicaConnection } from '../../rpc/client.js';
-import { checkRange, type DropOptions, dropArchived } from '../../server/drop-archived.js';
+import {
+  checkRange,
+  type DropOptions,
+  type Dropped,
+  dropArchived,
+  type KeyOutcome,
+} from '../../server/drop-archived.js';
 import { quotedKey } from '../continuations.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { libraryClient } from '../kv/library-client.js';
 import { printFailure, showLines } from '../standard-streams.js';
+import { directLink, throughReplica } from './drop-hub.js';
 import { counted, printScope } from './scope.js';
 import { hubOf, type SiteFlags } from './site-options.js';
 
 interface DropTask {
   readonly kind: 'drop';
   readonly range: DropOptions;
+  readonly isJson: boolean;
   readonly flags: SiteFlags;
 }
 
-/** Runs `barista drop`. Returns 1 if keys of the range stay. */
-export async function handleDrop(request: ClientRequest, { range, flags }: DropTask): Promise<number> {
-  checkRange(range);
-  const options = await hubOf(flags);
-  if (options === undefined) throw new BaristaError('ERR_OPTION', 'drop requires --hub');
-  await using client = await libraryClient(request);
-  const terms = await termsOf(request);
-  const own = request.tls?.cert === undefined ? null : new CredentialFiles(request.tls);
-  const hub = new HubLink(terms.cluster, options, own);
+/** The keys with one outcome. */
+interface Keys {
+  count: number;
+  first: string;
+  last: string;
+}
 
-  const dropped = { count: 0, first: '', last: '' };
-  let firstKept = '';
-  const note = (key: string, isDropped: boolean): void => {
-    if (isDropped) Object.assign(dropped, { count: dropped.count + 1, first: dropped.first || key, last: key });
-    else firstKept ||= key;
+/** Runs `barista drop`. Returns 1 if keys of the range stay, unless the caller has asked for that. */
+export async function handleDrop(request: ClientRequest, task: DropTask): Promise<number> {
+  const { range, isJson } = task;
+  checkRange(range);
+
+  const none = (): Keys => ({ count: 0, first: '', last: '' });
+  const keys = { dropped: none(), lacking: none(), attachment: none() };
+  const note = (key: string, outcome: KeyOutcome): void => {
+    const { count, first } = keys[outcome];
+    keys[outcome] = { count: count + 1, first: first || key, last: key };
   };
   const verb = range.dryRun === true ? 'would drop' : 'dropped';
-  const summary = (): string => `${verb} ${counted(dropped.count, 'key')}`;
-  const { kept } = await dropArchived(client, hub, range, note)
-    .catch((thrown) => {
+  const summary = (): string => `${verb} ${counted(keys.dropped.count, 'key')}`;
+  const { dropped, kept, attachments = 0 } = await drop(request, task, note, summary);
+
+  if (dropped > 0)
+    printScope([`barista: ${summary()}, from ${quotedKey(keys.dropped.first)} to ${quotedKey(keys.dropped.last)}`]);
+  const lines = [`${verb} ${dropped}`, `kept ${kept}`, ...(attachments > 0 ? [`attachments ${attachments}`] : [])];
+  await showLines(isJson ? [JSON.stringify({ dropped, kept, attachments, dryRun: range.dryRun === true })] : lines);
+
+  const failures = [
+    lackingFailure(keys.lacking),
+    range.attachments === undefined ? attachmentsFailure(keys.attachment) : null,
+  ].filter((failure) => failure !== null);
+  for (const failure of failures) printFailure({ code: 'ERR_HUB', ...failure });
+  return Number(failures.length > 0);
+}
+
+async function drop(
+  request: ClientRequest,
+  { range, flags }: DropTask,
+  note: (key: string, outcome: KeyOutcome) => void,
+  summary: () => string,
+): Promise<Dropped> {
+  const options = await hubOf(flags);
+  await using client = await libraryClient(request);
+  const replica = new ReplicaConnection({ address: request.at[0] as Address, secure: secureDialer(request.tls) });
+  let link: HubLink | undefined;
+  try {
+    if (options !== undefined) link = await directLink(replica, request, options);
+    return await dropArchived(client, link ?? throughReplica(replica, request), range, note).catch((thrown) => {
       throw thrown instanceof BaristaError
         ? withExtraAdvice(thrown, `Before this failure, the command ${summary()}.`)
         : thrown;
-    })
-    .finally(() => hub.close());
-
-  if (dropped.count > 0)
-    printScope([`barista: ${summary()}, from ${quotedKey(dropped.first)} to ${quotedKey(dropped.last)}`]);
-  await showLines([`${verb} ${dropped.count}`, `kept ${kept}`]);
-  if (kept === 0) return 0;
-  printFailure({
-    code: 'ERR_HUB',
-    message: `the hub lacks the present values of ${counted(kept, 'key')}, such as ${quotedKey(firstKept)}`,
-    advice: 'They stay at the site. Run this command again when `barista hub status` shows no backlog or problem.',
-  });
-  return 1;
+    });
+  } finally {
+    link?.close();
+    replica.close();
+  }
 }
 
-async function termsOf({ at: [address], timeoutMs, tls }: ClientRequest): Promise<Status['terms']> {
-  const replica = new ReplicaConnection({ address: address as Address, secure: secureDialer(tls) });
-  const status = promised<Status>((done) => replica.status(timeoutMs, done));
-  return (await status.finally(() => replica.close())).terms;
+type Failure = { readonly message: string; readonly advice: string } | null;
+
+function lackingFailure({ count, first }: Keys): Failure {
+  if (count === 0) return null;
+  return {
+    message: `the hub lacks the present values of ${counted(count, 'key')}, such as ${quotedKey(first)}`,
+    advice: 'They stay at the site. Run this command again when `barista hub status` shows no backlog or problem.',
+  };
+}
+
+function attachmentsFailure({ count, first }: Keys): Failure {
+  if (count === 0) return null;
+  return {
+    message: `the hub lacks the content of ${counted(count, 'attachment')}, such as ${quotedKey(first)}`,
+    advice:
+      'They stay at the site, because a hub receives only their hashes. If that is intended, add --attachments keep. ' +
+      'Once you have a copy elsewhere, --attachments discard deletes them.',
+  };
 }

@@ -16,6 +16,7 @@ const ARGUMENTS = {
   remove: ['SITE'],
   forget: ['SITE', 'REPLICA'],
   retry: ['SITE'],
+  review: ['SITE'],
   put: ['KEY', 'VALUE'],
   delete: ['KEY'],
   load: ['FILE'],
@@ -50,6 +51,8 @@ export interface HubFlags {
   readonly json?: true;
   readonly id?: string;
   readonly dataDir?: string;
+  readonly accept?: string;
+  readonly reject?: true;
   readonly yes?: true;
 }
 
@@ -77,6 +80,8 @@ Actions:
   forget SITE REPLICA
                  drop a replica that is gone from the status
   retry SITE     try again to store the rows that were set aside
+  review SITE    list, accept or reject the writes of revoked replicas that
+                 the site ignores
   put KEY VALUE  send a value to the sites of a feed; "-" reads standard input
   delete KEY     delete a key at the sites of a feed
   load FILE      send the changes in a CSV or JSON Lines file to a feed
@@ -138,7 +143,7 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
     )
     .option(
       '--archive <prefixes>',
-      'for add: archive the deleted, expired and replaced values under these prefixes; "" for all keys',
+      'for add: archive the deleted, expired and replaced values under these prefixes, instead of the earlier ones; "" for all keys',
       prefixes,
     )
     .option('--no-archive', 'for add: archive nothing more')
@@ -148,7 +153,11 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
     .option('--replace', 'for load: also delete the keys of the feed that the file does not have')
     .option('--dry-run', 'for load: print the differences, and send nothing')
     .option('--behind <duration>', 'for status: list only sites with a problem, or not caught up for this long', ttl)
-    .option('--json', 'for status and serve: print JSON')
+    .option('--json', 'for status, review and serve: print JSON')
+    .option('--accept <writes>', "for review: let the site recover a replica's writes, or those up to a stamp")
+    .addOption(
+      new Option('--reject', "for review: take the remaining writes out of the site's rows").conflicts('accept'),
+    )
     .option('--id <id>', 'for restore: the ID of the new replica', id)
     .option('--data-dir <dir>', 'for restore: an empty or new directory')
     .addOption(
@@ -182,7 +191,9 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
       replace: ['load'],
       dryRun: ['load'],
       behind: ['status'],
-      json: ['status', 'serve'],
+      json: ['status', 'review', 'serve'],
+      accept: ['review'],
+      reject: ['review'],
       id: ['restore'],
       dataDir: ['restore'],
       prefix: ['erase'],

@@ -13,6 +13,8 @@ import { describeFailure, exitWhenOutputFails } from '../failure.js';
 import { forStandardOutput } from '../terminal-output.js';
 import type { HubRequest } from './hub-command.js';
 import { formatSites } from './hub-status.js';
+import { replacedSettings } from './replaced-settings.js';
+import { printScope } from './scope.js';
 
 /** Runs an action of `barista hub`. Returns the exit status. */
 export async function runHub(request: HubRequest): Promise<number> {
@@ -47,6 +49,8 @@ async function change(engine: Engine, request: HubRequest): Promise<void> {
       return (await import('./remove-run.js')).forget(engine, request);
     case 'retry':
       return retry(engine, first);
+    case 'review':
+      return (await import('./review-run.js')).review(engine, request);
     case 'put':
       return sendToFeed(engine, request.feed, [
         { key: first, value: second === '-' ? await standardInput() : Buffer.from(second) },
@@ -61,7 +65,8 @@ async function change(engine: Engine, request: HubRequest): Promise<void> {
       if (request.yes === true) return resetSite(engine, first);
       throw new BaristaError('ERR_OPTION', `hub reset removes every row that site ${first} no longer has`, {
         advice:
-          'Nothing was changed. Add --yes to proceed. A site recovers the rows that it lacks without any command.',
+          'Nothing was changed. Add --yes to proceed. A site recovers the rows that it lacks without any command, ' +
+          'and those of a revoked replica after `barista hub review`.',
       });
     default:
       return;
@@ -76,6 +81,7 @@ async function add(
   const wrong = checkId(site);
   if (wrong !== null) throw wrong;
   const authorities = siteCa === undefined ? undefined : loadCredentials({ ca: siteCa }).authorities;
+  const before = await engine.site(site);
   const token = await addSite(engine, site, {
     feeds,
     prefixes,
@@ -84,6 +90,7 @@ async function add(
     isTokenNew: newToken === true,
   });
   if (token !== null) process.stdout.write(`${token}\n`);
+  if (before !== null) printScope(replacedSettings(before, await siteNamed(engine, site)));
   if (authorities?.some((one) => subjectOf(one).cluster === site) === false) {
     process.stderr.write(
       printable(`barista: ${siteCa} is not the CA of cluster ${site}; it must issue certificates with O=${site}`) +

@@ -31,7 +31,9 @@ export async function formatSites(sites: readonly SiteStatus[], now: number): Pr
     cell + ' '.repeat(Math.max(0, (widths[i] ?? 0) - stringWidth(cell)));
   return [
     ...table.map((row) => row.map(padded).join('  ').trimEnd()),
-    ...sites.flatMap(({ site, problem }) => (problem === null ? [] : [`${site}: ${problem}`])),
+    ...sites.flatMap(({ site, problem, refusal }) =>
+      [problem, refusal].flatMap((text) => (text === null ? [] : [`${site}: ${text}`])),
+    ),
   ];
 }
 

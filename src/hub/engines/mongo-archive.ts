@@ -23,7 +23,7 @@ export interface ArchivingSite {
   readonly archive?: readonly string[] | undefined;
 }
 
-interface Archived extends Pick<StoredRow, 'key' | 'value' | 'stamp' | 'expires'> {
+interface Archived extends Pick<StoredRow, 'key' | 'value' | 'stamp' | 'expires' | 'isDropped'> {
   readonly reason: 'deleted' | 'expired' | 'replaced' | 'rejected';
   readonly archivedAt: Date;
 }
@@ -45,14 +45,16 @@ export class MongoArchive {
     this.#others = db.collection('states');
   }
 
-  /** Archives the values of those `keys` that match `filter`. They are read in pages, since each may be large. */
+  /** Archives the values that these deletes remove, if they match `filter`. They are read in pages, since each may be large. */
   async beforeDelete(
     { site, archive = [] }: ArchivingSite,
-    keys: readonly string[],
+    deletes: readonly Pick<Row, 'key' | 'isDropped'>[],
     filter: Driver.Document,
     inSession: InSession,
   ): Promise<void> {
-    for (let left = keys.filter((key) => isChosen(archive, key)); left.length > 0; ) {
+    const chosen = deletes.filter(({ key, isDropped }) => isDropped === true || isChosen(archive, key));
+    const kinds = new Map(chosen.map(({ key, isDropped }) => [key, isDropped === undefined ? {} : { isDropped }]));
+    for (let left = [...kinds.keys()]; left.length > 0; ) {
       const found = this.#values.find<StoredRow>(
         { ...filter, site, key: { $in: left } },
         { ...inSession, ...WITHOUT_JSON },
@@ -60,7 +62,7 @@ export class MongoArchive {
       const { page, isFull } = await pageOf(found);
       await this.#add(
         site,
-        page.map((old) => archivedOf(old, 'deleted')),
+        page.map((old) => ({ ...archivedOf(old, 'deleted'), ...kinds.get(old.key) })),
         inSession,
       );
 
@@ -97,16 +99,25 @@ export class MongoArchive {
     refused: Refused,
     inSession: InSession,
   ): Promise<void> {
-    if (archive.length === 0) return;
+    const dropped = new Set(rows.filter(({ isDropped }) => isDropped).map(({ key }) => key));
+    if (archive.length === 0 && dropped.size === 0) return;
 
     const next = new Map(rows.map(({ key, value }) => [key, value ?? undefined]));
     for await (const old of this.#others.find<StoredRow>(
       { ...filter, site, isRejected: true, kind: 'value' },
       inSession,
     )) {
-      if (isChosen(archive, old.key) && !sameBytes(rowOf(old).value ?? undefined, next.get(old.key)))
+      const isKept = dropped.has(old.key) || isChosen(archive, old.key);
+      if (isKept && !sameBytes(rowOf(old).value ?? undefined, next.get(old.key)))
         await this.#addRejected(site, archivedOf(old, 'rejected'), refused, inSession);
     }
+  }
+
+  /** See `Engine.lastArchived`. */
+  async last(site: string, key: string): Promise<Row | null> {
+    const filter = { site, key, reason: { $ne: 'rejected' } };
+    const stored = await this.documents.findOne<StoredRow>(filter, { ...WITHOUT_JSON, sort: { archivedAt: -1 } });
+    return stored === null ? null : rowOf(stored);
   }
 
   /** See `Engine.retryArchive`. */
@@ -159,8 +170,13 @@ export class MongoArchive {
     // A duplicate `_id` would abort the transaction.
     const added = new Map(versions.map((version) => [idOf(site, version), version]));
     const filter = { site, _id: { $in: [...added.keys()] } };
-    for await (const { _id } of this.documents.find<{ _id: string }>(filter, { ...inSession, projection: { _id: 1 } }))
-      added.delete(_id);
+    const options = { ...inSession, projection: { isDropped: 1 } };
+    for (const known of await this.documents.find<{ _id: string; isDropped?: boolean }>(filter, options).toArray()) {
+      // A value may return, as after a reset, and then be dropped. Its record must not keep calling it deleted for good.
+      if (added.get(known._id)?.isDropped === true && known.isDropped !== true)
+        await this.documents.deleteOne({ site, key: added.get(known._id)?.key, _id: known._id }, inSession);
+      else added.delete(known._id);
+    }
 
     const documents = Array.from(added, ([_id, version]) => {
       const { value } = version;

@@ -38,6 +38,7 @@ export interface StoredRow extends StoredEntry {
   readonly copy: number;
   /** `erased` stands for a value that the operator has removed, and that the site still has. */
   readonly kind?: RowKind | 'erased';
+  readonly isDropped?: boolean;
   readonly isRejected?: true;
   readonly reason?: string;
 }
@@ -72,12 +73,15 @@ export function entryOf({ key, value }: StoredEntry): Entry {
 }
 
 export function rowOf(stored: StoredRow): Row {
-  const { stamp, expires, state } = stored;
-  return { ...entryOf(stored), stamp, expires: expires?.getTime() ?? null, ...(state !== undefined && { state }) };
+  const { stamp, expires, state, kind, isDropped } = stored;
+  const row = { ...entryOf(stored), stamp, expires: expires?.getTime() ?? null, ...(state !== undefined && { state }) };
+  if (kind === 'erased') return { ...row, isErased: true };
+  return kind === 'deleted' && isDropped !== undefined ? { ...row, isDropped } : row;
 }
 
 /** The `_id` names the key, because a change stream reports nothing else of a deleted document. */
-export function documentOf(site: string, { key, value, stamp, expires, state }: Row, copy: number): Driver.Document {
+export function documentOf(site: string, row: Row, copy: number): Driver.Document {
+  const { key, value, stamp, expires, state, isDropped } = row;
   const document: Driver.Document = {
     _id: { site, key },
     site,
@@ -88,12 +92,14 @@ export function documentOf(site: string, { key, value, stamp, expires, state }: 
   };
   if (expires !== null) document['expires'] = new Date(expires);
   if (state !== undefined) document['state'] = state;
+  if (value === null && isDropped !== undefined) document['isDropped'] = isDropped;
   return document;
 }
 
 /** True if storing the row would change nothing. */
 export function isStored(row: Row, copy: number, stored: StoredRow | undefined): boolean {
   if (stored === undefined || stored.copy !== copy || stored.isRejected === true) return false;
+  if (row.isDropped === true && stored.isDropped !== true) return false;
   const old = rowOf(stored);
   const head = ({ state }: Row): Uint8Array | undefined => state?.subarray(0, STATE_HEAD_BYTES);
   const isSameValue = sameBytes(row.value ?? undefined, old.value ?? undefined);

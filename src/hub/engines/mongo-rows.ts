@@ -46,12 +46,7 @@ export class MongoRows {
     const gone = accepted.filter((row) => kindOf(row) === 'deleted' || kindOf(row) === 'missed');
     const among = (some: readonly Row[]): Driver.Document => ({ site, key: { $in: some.map(({ key }) => key) } });
     if (hasReasons) await this.archive.beforeDroppingRejected({ site, archive }, among(rows), rows, refused, inSession);
-    await this.archive.beforeDelete(
-      { site, archive },
-      gone.map(({ key }) => key),
-      {},
-      inSession,
-    );
+    await this.archive.beforeDelete({ site, archive }, gone, {}, inSession);
     if (gone.length > 0) await this.values.deleteMany(among(gone), inSession);
     if (puts.length > 0) await this.#put({ site, archive }, puts, copy, inSession);
     // The site has replaced a value that the database rejected. If the rejected row stayed, replicas would fetch it as

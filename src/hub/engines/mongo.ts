@@ -17,6 +17,7 @@ import {
   newPageId,
   type Page,
   type Position,
+  type Refusal,
   type Rejections,
   type Report,
   type Revocations,
@@ -177,8 +178,12 @@ export class MongoEngine implements Engine {
     return this.#sitesWhere({ registeredAt: { $gte: new Date(since) } });
   }
 
-  async noteUnknown(cluster: string, isDismissed: boolean): Promise<void> {
-    const update = { $max: { isDismissed }, $currentDate: { refusedAt: true } } as const;
+  async noteUnknown(cluster: string, isDismissed: boolean, reason?: string): Promise<void> {
+    const update = {
+      $max: { isDismissed },
+      $set: { reason: reason ?? null },
+      $currentDate: { refusedAt: true },
+    } as const;
     await this.#unknown.updateOne({ _id: cluster }, update, { upsert: true, ...LIMITED });
     const oldest = this.#unknown.find({ isDismissed: false }, LIMITED).sort({ refusedAt: -1 }).skip(UNKNOWN_SITES_MAX);
     for await (const { _id } of oldest) await this.#unknown.deleteOne({ _id, isDismissed: false }, LIMITED);
@@ -187,6 +192,12 @@ export class MongoEngine implements Engine {
   async unknown(): Promise<readonly string[]> {
     const found = this.#unknown.find<{ _id: string }>({ isDismissed: false }, LIMITED).sort({ _id: 1 });
     return (await found.toArray()).map(({ _id }) => _id);
+  }
+
+  async refusals(): Promise<readonly Refusal[]> {
+    const filter = { reason: { $type: 'string' } };
+    const found = await this.#unknown.find<{ _id: string; reason: string; refusedAt: Date }>(filter, LIMITED).toArray();
+    return found.map(({ _id, reason, refusedAt }) => ({ cluster: _id, reason, at: refusedAt.getTime() }));
   }
 
   rename(site: string, to: string): Promise<boolean> {
@@ -365,15 +376,14 @@ export class MongoEngine implements Engine {
           .toArray(),
       );
       const gone = keys.filter((key) => !refused.has(key) && !kept.has(key));
-      await this.#rows.archive.beforeDelete({ site, archive }, gone, { ...earlier, ...isLive }, inSession);
+      const removal = (key: string): Row => ({ key, value: null, stamp: '', expires: null, isDropped: false });
+      await this.#rows.archive.beforeDelete({ site, archive }, gone.map(removal), { ...earlier, ...isLive }, inSession);
       await this.#rows.values.deleteMany({ ...earlier, key: { $in: gone }, ...isLive }, inSession);
       const others = { ...earlier, key: { $gt: after, ...(last !== null && { $lte: last }) } };
       await this.#rows.archive.beforeDroppingRejected({ site, archive }, others, [], refused, inSession);
       await this.#rows.others.deleteMany(others, inSession);
 
-      const deletes = keys
-        .filter((key) => refused.has(key))
-        .map((key) => ({ key, value: null, stamp: '', expires: null }));
+      const deletes = keys.filter((key) => refused.has(key)).map(removal);
       if (deletes.length === 0) return;
       await this.#sites.updateOne({ site, key: SITE_KEY }, { $set: { hasReasons: true } }, inSession);
       await this.#rows.store({ site, copy: position.copy, hasReasons: false }, deletes, refused, inSession);
@@ -397,6 +407,10 @@ export class MongoEngine implements Engine {
   async get(site: string, key: string): Promise<Row | null> {
     const stored = await this.#rows.values.findOne<StoredRow>({ site, key }, WITHOUT_JSON);
     return stored === null ? null : visibleRowOf(stored);
+  }
+
+  lastArchived(site: string, key: string): Promise<Row | null> {
+    return this.#rows.archive.last(site, key);
   }
 
   async rows(site: string, after: string): Promise<readonly Row[]> {

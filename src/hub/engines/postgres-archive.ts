@@ -18,7 +18,8 @@ create table if not exists hub.archive (
   archived_at timestamptz not null default now(),
   digest bytea not null,
   primary key (site, key, digest)
-);`;
+);
+alter table hub.archive add column if not exists is_dropped boolean;`;
 
 /** The values that were set aside and then replaced, and that the archive has refused too. No other table can keep them. */
 const UNARCHIVED = `
@@ -36,16 +37,20 @@ create table if not exists hub.unarchived (
   digest bytea not null,
   primary key (site, key, digest)
 );
+alter table hub.unarchived add column if not exists is_dropped boolean;
 create or replace view hub.rejected as
   select site, key, reason, value, stamp, key_bytes, value_bytes from hub.states where reason is not null
   union all select site, key, reason, value, stamp, key_bytes, value_bytes from hub.unarchived;`;
 
-const COLUMNS = 'site, key, value, json, stamp, expires, key_bytes, value_bytes, reason, digest';
+const COLUMNS = 'site, key, value, json, stamp, expires, key_bytes, value_bytes, reason, digest, is_dropped';
 
-const archiveOld = (table: string, reason: string): string => `insert into ${table} (${COLUMNS})
+/** A value may return, as after a reset, and then be dropped. Its record must not keep calling it deleted for good. */
+const archiveOld = (table: string, reason: string): string => `insert into ${table} as known (${COLUMNS})
   values (old.site, old.key, old.value, parsed, old.stamp, old.expires, old.key_bytes, old.value_bytes, ${reason},
-    sha256(convert_to(old.stamp || ' ' || coalesce(old.value, ''), 'UTF8') || coalesce(old.value_bytes, '')))
-  on conflict (site, key, digest) do nothing`;
+    sha256(convert_to(old.stamp || ' ' || coalesce(old.value, ''), 'UTF8') || coalesce(old.value_bytes, '')), is_drop)
+  on conflict (site, key, digest) do update
+  set (reason, is_dropped, archived_at) = (excluded.reason, true, now())
+  where excluded.is_dropped and known.is_dropped is not true`;
 
 /** Set during an erasure, which must succeed even if the archive refuses the value. */
 const IS_ERASING = 'barista.is_erasing';
@@ -53,7 +58,8 @@ const IS_ERASING = 'barista.is_erasing';
 /**
  * Triggers also cover sweeps, retries and the workers of earlier revisions. A site sends only the latest state of a key, so
  * a delete and a later write may arrive as one update. Replaced values are therefore archived too. So is a rejected value,
- * unless a retry has stored it.
+ * unless a retry has stored it. A dropped value is archived under any setting: the site no longer has it, and a restore of
+ * the database may have lost the setting.
  *
  * If the archive refuses a current value, the change fails and is set aside, and the value stays. A rejected value cannot
  * stay, because the change that is set aside next takes its place.
@@ -61,11 +67,20 @@ const IS_ERASING = 'barista.is_erasing';
 const TRIGGERS = `
 create or replace function hub.archive_row() returns trigger language plpgsql security definer
 set search_path = pg_catalog, pg_temp as $$
-declare prefixes text[]; exact bytea; parsed jsonb; why text := 'rejected';
+declare prefixes text[]; exact bytea; parsed jsonb; why text := 'rejected'; site_copy integer; is_drop boolean;
 begin
   if current_setting('${IS_ERASING}', true) = 'on' then return null; end if;
-  select archive into prefixes from hub.sites where site = old.site;
-  if prefixes is null then
+  select archive, copy into prefixes, site_copy from hub.sites where site = old.site;
+  if tg_op = 'DELETE' then
+    -- A page has stored the record of its delete by now. A sweep stores none.
+    select is_dropped into is_drop from hub.states
+    where site = old.site and key = old.key and changed = ${CHANGE} and not is_rejected;
+    if not found and old.copy < site_copy then is_drop := false; end if;
+  elsif tg_nargs > 0 then
+    if new.kind = 'dropped' or (new.is_dropped and new.changed = ${CHANGE}) then prefixes := array['']; end if;
+  end if;
+  if is_drop then prefixes := array[''];
+  elsif prefixes is null then
     if tg_op = 'DELETE' or tg_nargs > 0 or old.expires is null or old.expires > now() then return null; end if;
     prefixes := array[''];
   end if;
@@ -163,7 +178,7 @@ begin
     begin
       insert into hub.archive (${COLUMNS}, archived_at)
       values (one.site, one.key, one.value, one.json, one.stamp, one.expires, one.key_bytes, one.value_bytes, 'rejected',
-        one.digest, one.archived_at)
+        one.digest, null, one.archived_at)
       on conflict (site, key, digest) do nothing;
       delete from hub.unarchived where (site, key, digest) = (one.site, one.key, one.digest);
     exception when others then
@@ -180,7 +195,7 @@ create or replace function hub.sweep_each(of_site text, after text) returns void
 declare one hub.states;
 begin
   ${BEFORE_SINGLE_ROWS};
-  select site, 'deleted', '', copy into one.site, one.kind, one.stamp, one.copy
+  select site, 'removed', '', copy into one.site, one.kind, one.stamp, one.copy
   from hub.sites where site = of_site and is_whole for no key update;
   for one.key, one.key_bytes in
     select key, key_bytes

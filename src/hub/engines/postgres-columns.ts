@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { textOf } from '../../base/byte-codec.js';
-import { kindOf, lagOf } from '../engine.js';
+import { kindOf, lagOf, type RowKind } from '../engine.js';
 import type { SitePage } from './commit-queue.js';
 import { isStorableJson } from './json.js';
 import { isSimpleJson } from './simple-json.js';
@@ -46,7 +46,7 @@ export function pageArraysOf(pages: readonly SitePage[]): readonly Buffer[] {
     const contact = report === null ? [null, null] : [JSON.stringify(report), `${lagOf(report) === 0}`];
     sites.add([site, follows, position.page, position.cursor, `${position.copy}`, `${position.isWhole}`, ...contact]);
     for (const row of rows) {
-      const { key, value, stamp, expires, state = null } = row;
+      const { key, value, stamp, expires, state = null, isDropped } = row;
       const column = keyColumnOf(key);
       const kind = kindOf(row);
       const form = value === null ? 'bytes' : formOf(value);
@@ -57,7 +57,7 @@ export function pageArraysOf(pages: readonly SitePage[]): readonly Buffer[] {
         column === key ? null : key,
         isText ? value : null,
         isText ? null : value,
-        kind === 'value' && form === 'json' ? 'json' : kind,
+        kindParameterOf(kind, form, isDropped),
         stamp,
         expires === null ? null : `${expires}`,
         state,
@@ -67,7 +67,15 @@ export function pageArraysOf(pages: readonly SitePage[]): readonly Buffer[] {
   return [...sites.arrays(), ...values.arrays([2, 4, 8]), ...others.arrays([2, 4, 8])];
 }
 
-function formOf(value: Uint8Array): 'json' | 'text' | 'bytes' {
+type Form = 'json' | 'text' | 'bytes';
+
+/** The workers of all revisions pass the same arrays, so this parameter also carries the column `is_dropped`. */
+function kindParameterOf(kind: RowKind, form: Form, isDropped: boolean | undefined): string {
+  if (kind === 'deleted' && isDropped !== undefined) return isDropped ? 'dropped' : 'removed';
+  return kind === 'value' && form === 'json' ? 'json' : kind;
+}
+
+function formOf(value: Uint8Array): Form {
   if (isSimpleJson(value)) return 'json';
   const text = textOf(value);
   if (text === null || text.includes('\0')) return 'bytes';

@@ -77,16 +77,21 @@ const putValues = (rows: string): string => `
     changed = ${ifChanged('changed')}, changed_at = ${ifChanged('changed_at')}
   where (${version('old')}) is distinct from (${version('excluded')})`;
 
+/** Head office prunes by the kind `deleted`, so a drop is stored with that kind too. */
 const putOthers = (rows: string): string => `
-  insert into hub.states as old (site, key, key_bytes, kind, value, value_bytes, stamp, expires, state, copy, changed, reason)
-  select site, key, key_bytes, kind, value, value_bytes, stamp, expires, state, copy,
-    case when kind <> 'internal' then ${CHANGE} end, case when kind = 'missed' then '${MISSED_REASON}' end
+  insert into hub.states as old
+    (site, key, key_bytes, kind, value, value_bytes, stamp, expires, state, copy, changed, reason, is_dropped)
+  select site, key, key_bytes, case when kind in ('dropped', 'removed') then 'deleted' else kind end,
+    value, value_bytes, stamp, expires, state, copy,
+    case when kind <> 'internal' then ${CHANGE} end, case when kind = 'missed' then '${MISSED_REASON}' end,
+    case kind when 'dropped' then true when 'removed' then false end
   from ${rows}
   on conflict (site, key) do update
-  set (kind, value, value_bytes, stamp, expires, state, copy, changed, changed_at, reason, is_rejected, is_locked) =
+  set (kind, value, value_bytes, stamp, expires, state, copy, changed, changed_at, reason, is_rejected, is_locked, is_dropped) =
     (excluded.kind, excluded.value, excluded.value_bytes, excluded.stamp, excluded.expires, excluded.state, excluded.copy,
-      excluded.changed, now(), excluded.reason, false, false)
-  where old.is_rejected or (${version('old')}) is distinct from (${version('excluded')})`;
+      excluded.changed, now(), excluded.reason, false, false, excluded.is_dropped)
+  where old.is_rejected or (${version('old')}) is distinct from (${version('excluded')})
+    or (excluded.is_dropped and old.is_dropped is not true)`;
 
 const WON = 'unnest(won_sites, copies) as won (site, copy)';
 
@@ -234,7 +239,8 @@ begin
   insert into hub.states as known (site, key, key_bytes, kind, changed)
   values (old.site, old.key, old.key_bytes, 'deleted', ${CHANGE})
   on conflict (site, key) do update
-  set changed = excluded.changed, changed_at = now(), state = case when known.is_rejected then known.state end
+  set changed = excluded.changed, changed_at = now(), is_dropped = null,
+    state = case when known.is_rejected then known.state end
   where known.changed is distinct from excluded.changed;
   return null;
 end $$;

@@ -121,12 +121,6 @@ create table if not exists hub.unknown_sites (
 );
 create table if not exists hub.schema_revision (revision integer primary key, probed_at timestamptz);
 ${grantsOn('hub.states, hub.replicas, hub.feed_gaps, hub.unknown_sites, hub.schema_revision')}
-create or replace view hub.changes as
-  select site, key, false as is_deleted, value, json, stamp, expires, key_bytes, value_bytes, changed, changed_at
-  from hub.values
-  union all
-  select site, key, true, null, null, stamp, null, key_bytes, null, changed, changed_at from hub.states as gone
-  where changed is not null and not exists (select from hub.values where site = gone.site and key = gone.key);
 create or replace view hub.rejected as
   select site, key, reason, value, stamp, key_bytes, value_bytes from hub.states where reason is not null;
 ${FUNCTIONS}
@@ -142,11 +136,21 @@ drop trigger if exists barista_truncated on hub.values;
 create trigger barista_truncated after truncate on hub.values execute function hub.note_truncate();
 `;
 
-/** The third revision has added the archive. The fourth replaces its functions. */
-const FOURTH_REVISION = `
+/** The third revision has added the archive, the fourth revocations, and the fifth drops and refusals. */
+const LATER_REVISIONS = `
 alter table hub.sites add column if not exists revocations text;
+alter table hub.states add column if not exists is_dropped boolean;
+alter table hub.unknown_sites add column if not exists reason text;
+create or replace view hub.changes as
+  select site, key, false as is_deleted, value, json, stamp, expires, key_bytes, value_bytes, changed, changed_at,
+    false as is_dropped
+  from hub.values
+  union all
+  select site, key, true, null, null, stamp, null, key_bytes, null, changed, changed_at, is_dropped is true
+  from hub.states as gone
+  where changed is not null and not exists (select from hub.values where site = gone.site and key = gone.key);
+${FUNCTIONS}
 ${ARCHIVE}
-${grantsOn('hub.unarchived')}
 insert into hub.schema_revision values (${SCHEMA_REVISION}) on conflict do nothing;
 `;
 
@@ -154,5 +158,6 @@ insert into hub.schema_revision values (${SCHEMA_REVISION}) on conflict do nothi
 export const schemaAfter = (revision: number): string => `
 select pg_advisory_xact_lock(hashtext('barista hub init'));
 ${revision < 2 ? FIRST_REVISION + SECOND_REVISION : ''}
-${FOURTH_REVISION}
-${revision < 3 ? grantsOn('hub.archive') : ''}`;
+${LATER_REVISIONS}
+${revision < 3 ? grantsOn('hub.archive') : ''}
+${revision < 4 ? grantsOn('hub.unarchived') : ''}`;

@@ -15,7 +15,7 @@ export const SITE = `${CREDENTIALS}, coalesce(cluster, site) as cluster, renamed
 const CONTACT = `site, report::json, ${milliseconds('first_at')} as "firstAt", ${milliseconds('contact_at')} as "contactAt",
   ${milliseconds('caught_up_at')} as "caughtUpAt"`;
 const ROW = `key, key_bytes, value, value_bytes, stamp, ${milliseconds('expires')} as expires`;
-const ARCHIVED = 'key, value, json, stamp, expires, key_bytes, value_bytes, reason, archived_at, digest';
+const ARCHIVED = 'key, value, json, stamp, expires, key_bytes, value_bytes, reason, archived_at, digest, is_dropped';
 const VALUE_SIZE = 'octet_length(key) + coalesce(octet_length(value), octet_length(value_bytes), 0)';
 const ENTRY_SIZE = 'coalesce(octet_length(key), 0) + coalesce(octet_length(value_bytes), 0)';
 const STATE_SIZE = `coalesce(${VALUE_SIZE}, 0) + coalesce(octet_length(state), 0)`;
@@ -33,8 +33,10 @@ const nextKeys = (count: number): string => `
 
 /** A rejected row is newer than the value, and the value is newer than a tombstone. */
 const LATEST = `lateral (
-  select ${ROW}, state, 1 as rank from hub.values where site = $1 and key = wanted.key union all
-  select ${ROW}, state, case when is_rejected then 0 else 2 end from hub.states where site = $1 and key = wanted.key
+  select ${ROW}, state, null as kind, null::boolean as is_dropped, 1 as rank
+  from hub.values where site = $1 and key = wanted.key union all
+  select ${ROW}, state, kind, is_dropped, case when is_rejected then 0 else 2 end
+  from hub.states where site = $1 and key = wanted.key
   order by rank limit 1
 ) as latest`;
 
@@ -45,7 +47,7 @@ const EMPTIED = `(kind, value, value_bytes, state, copy, reason, is_rejected, is
 const SOME_VALUES = `site = $1 and key = any(array(select key from hub.values where site = $1 limit ${SWEEP_ROWS_MAX}))`;
 const RECORD_MOVED = `insert into hub.states (site, key, key_bytes, kind, changed)
   select $1, key, key_bytes, 'deleted', ${CHANGE} from moved
-  on conflict (site, key) do update set changed = excluded.changed, changed_at = now() returning true`;
+  on conflict (site, key) do update set changed = excluded.changed, changed_at = now(), is_dropped = null returning true`;
 
 /** Moves some rows of the site $1 to the site $2, or deletes them if that is null. */
 const moveArchived = (table: string): string => `with moved as (
@@ -88,8 +90,10 @@ export const STATEMENTS = {
       delete from hub.unknown_sites where not $2 and cluster in (
         select cluster from hub.unknown_sites where not is_dismissed and cluster <> $1
         order by refused_at desc offset ${UNKNOWN_SITES_MAX - 1})
-    ) insert into hub.unknown_sites (cluster, is_dismissed) values ($1, $2)
-    on conflict (cluster) do update set refused_at = now(), is_dismissed = unknown_sites.is_dismissed or $2`,
+    ) insert into hub.unknown_sites (cluster, is_dismissed, reason) values ($1, $2, $3)
+    on conflict (cluster) do update
+    set refused_at = now(), is_dismissed = unknown_sites.is_dismissed or $2, reason = $3`,
+  refusals: `select cluster, reason, ${milliseconds('refused_at')} as at from hub.unknown_sites where reason is not null`,
   unknown: 'select cluster from hub.unknown_sites where not is_dismissed order by cluster',
   rename: `with renamed as (
       update hub.sites set site = $2, renamed_from = $1, cluster = coalesce(cluster, $1), registered_at = now()
@@ -102,13 +106,14 @@ export const STATEMENTS = {
       select * from hub.states where site = $1 and (copy >= 0 or is_rejected) limit ${SWEEP_ROWS_MAX}
     ), copied as (
       insert into hub.states
-        (site, key, kind, value, stamp, expires, key_bytes, value_bytes, state, copy, is_rejected, is_locked, reason)
-      select $2, key, kind, value, stamp, expires, key_bytes, value_bytes, state, copy, is_rejected, is_locked, reason
+        (site, key, kind, value, stamp, expires, key_bytes, value_bytes, state, copy, is_rejected, is_locked, reason, is_dropped)
+      select $2, key, kind, value, stamp, expires, key_bytes, value_bytes, state, copy, is_rejected, is_locked, reason,
+        is_dropped
       from some_rows where $2::text is not null
       on conflict (site, key) do update
-      set (kind, value, stamp, expires, value_bytes, state, copy, is_rejected, is_locked, reason) =
+      set (kind, value, stamp, expires, value_bytes, state, copy, is_rejected, is_locked, reason, is_dropped) =
         (excluded.kind, excluded.value, excluded.stamp, excluded.expires, excluded.value_bytes, excluded.state,
-          excluded.copy, excluded.is_rejected, excluded.is_locked, excluded.reason)
+          excluded.copy, excluded.is_rejected, excluded.is_locked, excluded.reason, excluded.is_dropped)
     ), dropped as (
       delete from hub.states where site = $1 and key in (select key from some_rows where changed is null)
     ), emptied as (
@@ -158,6 +163,8 @@ export const STATEMENTS = {
     ) select last from next`,
   sweepEach: 'select hub.sweep_each($1, $2)',
   get: `select ${ROW} from hub.values where site = $1 and key = $2`,
+  lastArchived: `select ${ROW} from hub.archive where site = $1 and key = $2 and reason <> 'rejected'
+    order by archived_at desc limit 1`,
   rows: paged(`select ${ROW} from hub.values where site = $1 and key > $2`, 'key', VALUE_SIZE),
   states: paged(`select latest.* from (${nextKeys(PAGE_ROWS_MAX)}) as wanted, ${LATEST}`, 'key', STATE_SIZE),
   statesOf: paged(

@@ -11,6 +11,7 @@ import {
   type NewRegistration,
   newPageId,
   type Page,
+  type Refusal,
   type Rejections,
   type Report,
   type Revocations,
@@ -43,7 +44,11 @@ interface StoredEntry {
 
 type StoredFeedEntry = StoredEntry & { readonly seq: string };
 
-type StoredRow = StoredEntry & Pick<Row, 'stamp' | 'expires'> & { readonly state?: Buffer | null };
+interface StoredRow extends StoredEntry, Pick<Row, 'stamp' | 'expires'> {
+  readonly state?: Buffer | null;
+  readonly kind?: string | null;
+  readonly is_dropped?: boolean | null;
+}
 
 /** A hub in the schema `hub` of a PostgreSQL database. */
 export class PostgresEngine implements Engine {
@@ -116,8 +121,12 @@ export class PostgresEngine implements Engine {
     return this.#query<Credentials>('credentials', since);
   }
 
-  async noteUnknown(cluster: string, isDismissed: boolean): Promise<void> {
-    await this.#query('noteUnknown', cluster, isDismissed);
+  async noteUnknown(cluster: string, isDismissed: boolean, reason?: string): Promise<void> {
+    await this.#query('noteUnknown', cluster, isDismissed, reason ?? null);
+  }
+
+  refusals(): Promise<readonly Refusal[]> {
+    return this.#query<Refusal>('refusals');
   }
 
   async unknown(): Promise<readonly string[]> {
@@ -204,6 +213,10 @@ export class PostgresEngine implements Engine {
     return (await this.#query<StoredRow>('get', site, keyColumnOf(key))).map(rowOf)[0] ?? null;
   }
 
+  async lastArchived(site: string, key: string): Promise<Row | null> {
+    return (await this.#query<StoredRow>('lastArchived', site, keyColumnOf(key))).map(rowOf)[0] ?? null;
+  }
+
   async rows(site: string, after: string): Promise<readonly Row[]> {
     return (await this.#query<StoredRow>('rows', site, keyColumnOf(after))).map(rowOf);
   }
@@ -280,6 +293,8 @@ function feedEntryOf(stored: StoredFeedEntry): FeedEntry {
 }
 
 function rowOf(stored: StoredRow): Row {
-  const { stamp, expires, state } = stored;
-  return { ...entryOf(stored), stamp, expires, ...(state != null && { state }) };
+  const { stamp, expires, state, kind, is_dropped: isDropped } = stored;
+  const row = { ...entryOf(stored), stamp, expires, ...(state != null && { state }) };
+  if (kind === 'erased') return { ...row, isErased: true };
+  return kind === 'deleted' && isDropped != null ? { ...row, isDropped } : row;
 }

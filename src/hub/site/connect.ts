@@ -4,7 +4,9 @@ import { monotonicMs } from '../../net/system.js';
 import type { CredentialFiles } from '../../net/tls/credential-files.js';
 import { newPageId } from '../engine.js';
 import { DEFAULT_PACE } from '../limits.js';
+import { DropRelay } from './drop-relay.js';
 import { HubLink } from './link.js';
+import { LocalStore } from './local-store.js';
 import type { HubOptions } from './options.js';
 import type { SitePermissions } from './revocations.js';
 import { Uplink } from './uplink.js';
@@ -33,10 +35,17 @@ export interface ReplicaParts {
 export function connectToHub(
   options: HubOptions,
   { driver, certificates, permissions, log }: ReplicaParts,
-): { readonly uplink: Uplink; readonly link: HubLink } {
+): { readonly uplink: Uplink; readonly link: HubLink; readonly drops: DropRelay } {
   const link = new HubLink(driver.feeds.core.terms.cluster, options, certificates);
+  const store = new LocalStore(driver, newPageId(), SYSTEM.now);
+  link.lift = () =>
+    permissions?.liftAmong(
+      permissions.records((key) => store.text(key)),
+      store.core.id,
+    ) ?? null;
   return {
     link,
+    drops: new DropRelay(() => link.another()),
     uplink: new Uplink({ driver, link, permissions, log, pace: options.pace ?? DEFAULT_PACE, system: SYSTEM }),
   };
 }

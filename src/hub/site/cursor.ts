@@ -33,6 +33,8 @@ export interface SiteCursor {
   readonly isMerging?: boolean;
   /** Set while rows may be the result of a merge, or have no state. A replica with all writes sends them again. */
   readonly merged?: Merged | null;
+  /** The `HubView.rejection` whose writes have left the rows. */
+  readonly cleared?: string;
 }
 
 /** The rows with writes beyond `since` may be inexact. `page` is the last that had such a row. */

@@ -1,8 +1,10 @@
 import { MARK_KEYS } from '../../base/device-id.js';
 import type { Origin } from '../../base/ids.js';
 import { HUB_KEYS, isReservedKey } from '../../base/reserved-keys.js';
+import { buildBase } from '../../kv/core/bases/bases.js';
 import { type Rename, renamedVector, renamesOf } from '../../kv/core/forks/branch-names.js';
 import { stampsOf } from '../../kv/core/keys/summary.js';
+import { unfold } from '../../kv/core/keys/trail.js';
 import { branchOf } from '../../kv/core/log/timelines.js';
 import type { Fork } from '../../kv/core/messages/messages.js';
 import { divergence, extended, indexAt, isSameStart, type Timeline } from '../../kv/core/model/starts.js';
@@ -39,6 +41,8 @@ export function recoveredKeyOf(origin: Origin): string {
 export interface OriginLimits {
   /** The accept time up to which the site may take an origin's writes from the hub. */
   limitOf(origin: Origin): number;
+  /** The accept time up to which the operator has rejected its later writes. */
+  rejectedOf(origin: Origin): number;
 }
 
 /** What the hub has of a site after one page, in relation to one replica. */
@@ -80,14 +84,42 @@ export class HubView {
     if (seen !== null) this.cursor = { ...this.cursor, seen: this.#limited(seen) };
   }
 
-  /** Covers the hub's writes, without those of revoked replicas that no member has accepted. */
+  /** Covers the hub's writes, without those of revoked replicas beyond their limits. */
   get admitted(): VersionVector {
     return this.#limited(this.cursor.reached);
   }
 
   /** True if a state has a write that the site must not take. */
   isBarred(state: State): boolean {
-    return stampsOf(state).some(({ origin, acceptTime }) => acceptTime > this.limits.limitOf(origin));
+    return stampsOf(state).some((stamp) => this.#isBeyondLimit(stamp));
+  }
+
+  /** True if a state has a write that the site must not take, and that the operator has not rejected. */
+  isUndecided(state: State): boolean {
+    return stampsOf(state).some((it) => this.#isBeyondLimit(it) && it.acceptTime > this.limits.rejectedOf(it.origin));
+  }
+
+  /** The state without the writes that the site must not take; null if no other is left, or can be separated from them. */
+  admittedPart(state: State): State | null {
+    if (!this.isBarred(state)) return state;
+    const { rules } = this.#store.core;
+    const { floor, writes } = unfold(state, rules);
+    if (floor !== null && this.isBarred(floor)) return null;
+    const isAdmitted = (stamp: AcceptStamp): boolean => !this.#isBeyondLimit(stamp);
+    const repeats = state.summary?.repeats.filter(isAdmitted) ?? [];
+    return buildBase({ floor, writes: writes.filter(isAdmitted), repeats, settled: 0 }, rules);
+  }
+
+  /** The origins with writes beyond their limits that the operator has neither accepted nor rejected. */
+  get undecided(): readonly Origin[] {
+    return this.#beyondLimits.flatMap(([origin, time]) => (time > this.limits.rejectedOf(origin) ? [origin] : []));
+  }
+
+  /** Names the rejected writes, if rows may still have them; otherwise null. */
+  get rejection(): string | null {
+    const rejected = this.#beyondLimits.filter(([origin, time]) => time <= this.limits.rejectedOf(origin));
+    const name = rejected.map(([origin, time]) => `${time}@${origin}`).join();
+    return name === '' || name === this.cursor.cleared ? null : name;
   }
 
   /** Covers the writes that the hub has completely. */
@@ -206,6 +238,14 @@ export class HubView {
       isChanged = true;
     }
     return isChanged ? { ...this.history, starts, forks: timelines.forks } : this.history;
+  }
+
+  #isBeyondLimit({ origin, acceptTime }: AcceptStamp): boolean {
+    return acceptTime > this.limits.limitOf(origin);
+  }
+
+  get #beyondLimits(): readonly (readonly [Origin, number])[] {
+    return this.cursor.reached.sorted().filter(([origin, acceptTime]) => this.#isBeyondLimit({ origin, acceptTime }));
   }
 
   #limited(vector: VersionVector): VersionVector {

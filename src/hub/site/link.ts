@@ -8,13 +8,14 @@ import { chainOfPeer, firstExpiry, issuersOf } from '../../net/tls/chain.js';
 import { CredentialFiles } from '../../net/tls/credential-files.js';
 import type { Row } from '../engine.js';
 import { keepAlive } from '../heartbeat.js';
-import { MESSAGE_BYTES_MAX, SILENCE_MS_MAX } from '../limits.js';
+import { LIFT_BYTES_MAX, MESSAGE_BYTES_MAX, SILENCE_MS_MAX } from '../limits.js';
 import {
   CERTIFICATE_HEADER,
   decodeMessage,
   encodeMessage,
   errorOf,
   type HubCalls,
+  LIFT_HEADER,
   type Message,
   malformed,
   type Replies,
@@ -39,6 +40,8 @@ interface Pending {
 /** A site's connection to one worker at a time. After any failure, the next call goes to the next worker. */
 export class HubLink implements HubCalls {
   onWake: () => void = () => undefined;
+  /** Returns the record that has lifted the replica's revocation; null if there is none. */
+  lift: () => string | null = () => null;
   readonly #site: string;
   readonly #options: HubOptions;
   readonly #urls: readonly URL[];
@@ -96,11 +99,13 @@ export class HubLink implements HubCalls {
     const { token } = this.#options;
     const { own, pem } = this.#own?.current() ?? {};
     const { cert, key } = pem ?? {};
+    const lift = Buffer.from(this.lift() ?? '');
     const socket = new DialedWebSocket(url, [SUBPROTOCOL], {
       headers: {
         [SITE_HEADER]: encodeURIComponent(this.#site),
         ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
         ...(own == null ? {} : { [CERTIFICATE_HEADER]: own.raw.toString('base64') }),
+        ...(lift.length === 0 || lift.length > LIFT_BYTES_MAX ? {} : { [LIFT_HEADER]: lift.toString('base64') }),
       },
       handshakeTimeout: SILENCE_MS_MAX,
       maxPayload: MESSAGE_BYTES_MAX,

@@ -4,6 +4,8 @@ import { isIncluded, stampsOf } from '../../kv/core/keys/summary.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Row } from '../engine.js';
+import { heldRowOf } from '../held-rows.js';
+import { type DroppedRanges, droppedPrefixOf } from './drops.js';
 import type { HubView } from './hub-view.js';
 import type { KeyStates } from './key-states.js';
 import { isPlain, rowOf, type State, stateOf } from './state-codec.js';
@@ -25,16 +27,20 @@ export class PageRows {
   readonly #core: Core;
   readonly #view: HubView;
   readonly #states: KeyStates;
+  readonly #drops: DroppedRanges;
   readonly #lacking: ReadonlySet<Origin>;
+  readonly #mayBeBarred: boolean;
   readonly #utc: number | null;
 
   /** The states must be read in the same tick. */
-  constructor(core: Core, view: HubView, states: KeyStates, utc: number | null) {
+  constructor(core: Core, view: HubView, states: KeyStates, drops: DroppedRanges, utc: number | null) {
     this.seen = core.seen();
     this.#core = core;
     this.#view = view;
     this.#states = states;
+    this.#drops = drops;
     this.#lacking = view.lacking();
+    this.#mayBeBarred = view.undecided.length > 0 || view.rejection !== null;
     this.#utc = utc;
   }
 
@@ -44,19 +50,32 @@ export class PageRows {
 
   /** True if `add` needs the hub's row. */
   needsStored(own: State | null): boolean {
-    return this.isMerging || own === null || (hasExpired(own) && this.#core.terms.clock === 'hybrid');
+    const isExpiry = own !== null && hasExpired(own) && this.#core.terms.clock === 'hybrid';
+    return this.isMerging || this.#mayBeBarred || own === null || isExpiry;
   }
 
+  /** A stored row with a write that the site must not take is held before it is replaced. */
   add(key: string, own: State | null, stored: Row | undefined): void {
-    const core = this.#core;
     const view = this.#view;
-    const theirs = stored === undefined ? null : stateOf(stored, core, view.history, own !== null && !isPlain(own));
-    const isAhead = theirs !== null && view.isAhead(theirs, this.#lacking, this.seen);
+    const theirs =
+      stored === undefined ? null : stateOf(stored, this.#core, view.history, own !== null && !isPlain(own));
+    if (stored === undefined || theirs === null || !view.isBarred(theirs))
+      return this.#add(key, own, stored, theirs, () => this.#drops.includes(key));
+    // The site has never had this key, which is no reason to delete it.
+    if (own === null && view.isUndecided(theirs)) return;
+
+    const count = this.rows.length;
+    this.#add(key, own, stored, view.admittedPart(theirs), () => false);
+    if (this.rows.length > count) this.rows.push(heldRowOf(stored));
+  }
+
+  #add(key: string, own: State | null, stored: Row | undefined, theirs: State | null, wasDropped: () => boolean): void {
+    const isAhead = theirs !== null && this.#view.isAhead(theirs, this.#lacking, this.seen);
     if (own === null) {
       // The key was deleted, and its tombstone is gone.
       if (stored !== undefined && !isAhead && isDeletable(stored, this.#utc))
-        this.rows.push({ key, value: null, stamp: '', expires: null });
-    } else if (hasExpired(own) && core.terms.clock === 'hybrid') this.#addExpired(own, theirs);
+        this.rows.push({ key, value: null, stamp: '', expires: null, isDropped: wasDropped() });
+    } else if (hasExpired(own) && this.#core.terms.clock === 'hybrid') this.#addExpired(own, theirs);
     else {
       this.isInexact ||= isAhead && !(isPlain(own) && isPlain(theirs));
       this.#push(own, isAhead ? this.#states.join(own, theirs) : own);
@@ -77,6 +96,7 @@ export class PageRows {
   #push(own: State, state: State, isMissed = false): void {
     for (const { origin, acceptTime } of stampsOf(own)) this.reached.raise(origin, acceptTime);
     const row = rowOf(this.#states.shortened(state), this.#core, this.#view.history);
+    if (row.isDropped === true) this.#drops.extend(droppedPrefixOf(state) as string, row.key);
     this.rows.push(isMissed ? { ...row, isMissed } : row);
   }
 }

@@ -8,6 +8,7 @@ import { divergence, type Timeline } from '../../kv/core/model/starts.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Position, Row } from '../engine.js';
+import { unwrapped, unwrappedKeyOf } from '../held-rows.js';
 import { EXPIRED_KEPT_MS } from '../limits.js';
 import { decodeCursor, type SiteCursor } from './cursor.js';
 import { markersAmong, requireRecheck } from './feeds.js';
@@ -73,6 +74,12 @@ export class Recovery {
    * one is beyond the drift limit.
    */
   take(rows: readonly Row[]): boolean {
+    // One merge has one state for each key, and a held row may repeat the key of another row.
+    const held = rows.filter(({ key }) => unwrappedKeyOf(key) !== null);
+    return this.#merge(rows) && held.every((row) => this.#merge([unwrapped(row)]));
+  }
+
+  #merge(rows: readonly Row[]): boolean {
     const view = this.#view;
     const store = this.#store;
     const states = rows.flatMap((row) => this.#neededOf(row) ?? []);
@@ -142,8 +149,9 @@ export class Recovery {
     const isLongExpired = row.expires !== null && row.expires < droppable - EXPIRED_KEPT_MS;
     if (isLongExpired && base === null && claimed.length === 0) return null;
     const isComputed = (base !== null && !isPlain(base)) || claimed.some((it) => !rules.machine.isBlind(it.operation));
-    const state = stateOf(row, this.#core, view.history, isComputed);
-    if (state === null || view.isBarred(state)) return null;
+    const whole = stateOf(row, this.#core, view.history, isComputed);
+    const state = whole && view.admittedPart(whole);
+    if (state === null) return null;
     // A third replica may have overwritten a lacking write since the recovery began, so that the row no longer names it.
     // That row is needed too. Otherwise the marker of a feed could arrive without any value for one of its entries.
     const later = stampsOf(state).filter((stamp) => !view.cursor.reached.includes(stamp));

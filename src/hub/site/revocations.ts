@@ -12,6 +12,8 @@ export interface SitePermissions {
   isRevoked(replica: string): boolean;
   /** The signed records about revoked replicas and keys, newest first. `textOf` reads a key of the store. */
   records(textOf: (key: string) => string | null): readonly string[];
+  /** The one of these records that has lifted the revocation of a replica; null if there is none. */
+  liftAmong(records: readonly string[], replica: string): string | null;
   /** The key for a record that a trusted CA has signed, and that the replica lacks; otherwise null. */
   newKeyOf(record: string): string | null;
 }
@@ -23,21 +25,26 @@ export interface SitePermissions {
 export class SiteRevocations {
   readonly #store: LocalStore;
   readonly #permissions: SitePermissions | undefined;
-  #barred: ReadonlyMap<string, number>;
+  #barred: ReadonlyMap<string, Revocations['barred'][number]>;
   /** The subject of the last exchange. Another is due when that changes. */
   #exchanged = '';
 
   constructor(store: LocalStore, permissions?: SitePermissions, known?: Revocations | null) {
     this.#store = store;
     this.#permissions = permissions;
-    this.#barred = new Map(known?.barred);
+    this.#barred = new Map(known?.barred.map((entry) => [entry[0], entry]));
   }
 
   /** The accept time up to which the site may take an origin's writes from the hub; infinite unless it is revoked. */
   limitOf(origin: Origin): number {
     return this.#isBarred(origin)
-      ? Math.max(this.#barred.get(origin) ?? 0, this.#heldOf(origin))
+      ? Math.max(this.#barred.get(origin)?.[1] ?? 0, this.#heldOf(origin))
       : Number.POSITIVE_INFINITY;
+  }
+
+  /** The accept time up to which the operator has rejected an origin's writes beyond its limit. */
+  rejectedOf(origin: Origin): number {
+    return this.#barred.get(origin)?.[2] ?? 0;
   }
 
   /**
@@ -55,8 +62,8 @@ export class SiteRevocations {
 
     const held = known.map((origin) => [origin, this.#heldOf(origin)] as const);
     const { head } = await link.call({ call: 'revocations', records, held });
-    const hasChanged = JSON.stringify([...this.#barred]) !== JSON.stringify(head.barred);
-    this.#barred = new Map(head.barred);
+    const hasChanged = JSON.stringify([...this.#barred.values()]) !== JSON.stringify(head.barred);
+    this.#barred = new Map(head.barred.map((entry) => [entry[0], entry]));
     if (this.#adopt(head.records))
       this.#exchanged = this.#subjectOf(digestOfRevocations(head), records, known, new Map(held));
     return hasChanged;
@@ -102,15 +109,13 @@ export class SiteRevocations {
   }
 }
 
-/** Reports the writes of revoked replicas that only the hub has; null if there are none. */
-export function unacceptedWrites({ cursor, admitted }: HubView): BaristaError | null {
-  const origins = admitted.missing(cursor.reached)?.sorted() ?? [];
-  if (origins.length === 0) return null;
-  const ids = [...new Set(origins.map(([origin]) => replicaIdOf(origin)))].join(', ');
+/** Reports the writes of revoked replicas that wait for the operator; null if there are none. */
+export function unacceptedWrites({ undecided }: HubView): BaristaError | null {
+  if (undecided.length === 0) return null;
+  const ids = [...new Set(undecided.map(replicaIdOf))].join(', ');
+  const message = `the hub has writes of revoked replica ${ids} that may have arrived after the revocation`;
   const advice =
-    "The site ignores them, but the hub's rows show them. Copy any that you need, and then run `barista hub reset` " +
-    "to replace the rows with the site's. If the site has a token, replace it with `barista hub add --new-token`.";
-  return new BaristaError('ERR_HUB', `the hub has writes of revoked replica ${ids} that no member has accepted`, {
-    advice,
-  });
+    "The site ignores them, and the hub keeps them. `barista hub review` with the site's name lists them, and can accept " +
+    'them. If the site has a token, replace it with `barista hub add --new-token`.';
+  return new BaristaError('ERR_HUB', message, { advice });
 }

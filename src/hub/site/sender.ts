@@ -9,6 +9,7 @@ import { MESSAGE_ROWS_MAX, PAGE_ROWS_MAX, TRAIL_BYTES_MAX } from '../limits.js';
 import type { HubCalls } from '../protocol.js';
 import { encodeCursor, type Merged, type SiteCursor } from './cursor.js';
 import type { Downloads } from './downloads.js';
+import { DroppedRanges } from './drops.js';
 import { historyRowOf, type SiteHistory } from './history.js';
 import { HubView, SENT_RESERVED } from './hub-view.js';
 import { KeyStates } from './key-states.js';
@@ -16,7 +17,7 @@ import { KeyWalk } from './key-walk.js';
 import type { LocalStore } from './local-store.js';
 import { isDeletable, PageRows } from './page-rows.js';
 import type { PageSize } from './page-size.js';
-import type { State } from './state-codec.js';
+import { type State, stateOf } from './state-codec.js';
 
 /** The number of unanswered pages that are recognized if one of them commits late. */
 const ATTEMPTS_MAX = 16;
@@ -67,12 +68,14 @@ export class Sender {
   readonly #first: HubView;
   /** The inexact rows that this sender replaces; null if there are none, or it cannot. */
   readonly #replaces: Merged | null;
+  /** The rejection whose writes this sender removes from the rows; null if there is none, or it cannot. */
+  readonly #clears: string | null;
   readonly #states: KeyStates;
   readonly #feed: Feed;
   readonly #walk: KeyWalk;
   /** The deletes whose tombstones the hub does not need. */
   readonly #known: VersionVector;
-  /** The key up to which the hub's rows were searched for forgotten deletes; null once no search is needed. */
+  /** The key up to which the hub's rows were searched for forgotten deletes and rejected writes; null once no search is needed. */
   #searchedTo: string | null = '';
   #sweptTo: string | null = '';
   /** The keys to send, each with the number of its last change. They stay until the hub has them. */
@@ -98,6 +101,7 @@ export class Sender {
     this.#renamings = renamingsOf(core);
     this.#first = view;
     this.#replaces = view.lacking().size === 0 ? view.merged : null;
+    this.#clears = view.lacking().size === 0 ? view.rejection : null;
     this.#states = new KeyStates(core);
     this.#walk = new KeyWalk(core, view, this.#replaces?.since ?? null);
     this.#known = view.position.cursor === null ? claimed.forgotten.clone() : (seen ?? walked?.since ?? view.seen);
@@ -125,6 +129,7 @@ export class Sender {
     if (!this.#isCurrent || JSON.stringify(view.prefixes) !== JSON.stringify(first.prefixes)) return false;
     // A replica that has received all writes replaces the inexact rows, and needs a walk to find them.
     if (view.merged !== null && view.merged.page !== this.#replaces?.page && view.lacking().size === 0) return false;
+    if (view.rejection !== null && view.rejection !== this.#clears && view.lacking().size === 0) return false;
     // This sender has forgotten the keys of its committed pages. If the cursor does not name the last of them, the engine
     // may have been restored without them, and only a new walk finds those keys.
     if (this.#page !== null) return page === this.#page;
@@ -146,7 +151,7 @@ export class Sender {
     }
     this.#walkIfDue();
     if (this.#walk.phase === 'done' && this.#searchedTo !== null) {
-      if (this.#known.dominates(claimed.forgotten)) this.#searchedTo = null;
+      if (this.#known.dominates(claimed.forgotten) && this.#clears === null) this.#searchedTo = null;
       else if (this.#pending.size === 0) return this.#search(view, this.#searchedTo);
     }
     const isLive = this.#walk.phase === 'done' && this.#searchedTo === null;
@@ -161,8 +166,10 @@ export class Sender {
     if (taken.length === 0 && !isWhole) return { kind: 'more' };
     // Writes to keys that are not sent produce no row. The cursor must cover them, or other replicas would take over.
     if (taken.length === 0 && !this.#hasToMove(view, complete)) return { kind: 'idle' };
-    const page = new PageRows(this.#core, view, this.#states, store.utc);
+    const drops = new DroppedRanges(store);
+    const page = new PageRows(this.#core, view, this.#states, drops, store.utc);
     const sent = await this.#fill(page, taken);
+    drops.save();
     // The hub must never have a write that a crash of this replica could undo.
     await store.settle();
     if (!this.#isCurrent) return { kind: 'ended' };
@@ -201,7 +208,10 @@ export class Sender {
     this.#unwalked = Math.max(1, this.#unwalked - (this.#pending.size - before));
   }
 
-  /** The replica has dropped tombstones that the hub lacks. So it reads the rows, and queues the keys that are gone. */
+  /**
+   * The replica has dropped tombstones that the hub lacks, or the operator has rejected writes. So it reads the rows, and
+   * queues the keys that are gone or have such a write.
+   */
   async #search(view: HubView, after: string): Promise<Progress> {
     const { downloads, store } = this.#parts;
     const { head, rows } = await downloads.scan(after, 0);
@@ -209,8 +219,12 @@ export class Sender {
     if (head.position.page !== view.position.page) return { kind: 'stale' };
     const { exchange } = this.#core;
     const isGone = (key: string): boolean => exchange.baseOf(key) === null && exchange.claimedOn(key).length === 0;
-    for (const row of rows)
-      if (view.isSent(row.key) && isDeletable(row, store.utc) && isGone(row.key)) this.#queue(row.key);
+    const isRejected = (row: Row): boolean => {
+      const state = this.#clears === null ? null : stateOf(row, this.#core, view.history, false);
+      return state !== null && view.isBarred(state) && !view.isUndecided(state);
+    };
+    for (const row of rows.filter(({ key }) => view.isSent(key)))
+      if ((isDeletable(row, store.utc) && isGone(row.key)) || isRejected(row)) this.#queue(row.key);
     this.#searchedTo = head.next;
     return { kind: 'more' };
   }
@@ -273,7 +287,8 @@ export class Sender {
 
   #hasToMove({ cursor, merged, isHistoryNew }: HubView, complete: VersionVector): boolean {
     const isReplaced = merged !== null && merged.page === this.#replaces?.page;
-    return cursor.seen?.dominates(complete) !== true || cursor.mustSweep || isReplaced || isHistoryNew;
+    const isCleared = this.#clears !== null && this.#clears !== cursor.cleared;
+    return cursor.seen?.dominates(complete) !== true || cursor.mustSweep || isReplaced || isCleared || isHistoryNew;
   }
 
   /** Adds the rows of the leading keys to the page, after fetching those that it needs. Returns these keys. */
@@ -346,6 +361,7 @@ export class Sender {
       prefixes,
       reached,
       merged,
+      ...(complete !== null && this.#clears !== null && { cleared: this.#clears }),
       news: [...news],
       isMerging: page.isMerging,
       seen: complete === null ? before.seen : complete.join(before.seen),

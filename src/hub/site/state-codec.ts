@@ -5,11 +5,12 @@ import { renaming, rewriteBase } from '../../kv/core/forks/rewrite.js';
 import { startOf } from '../../kv/core/keys/key-history.js';
 import { stampsOf } from '../../kv/core/keys/summary.js';
 import { decodeWrites, encodeWrites, NO_REFERENCE } from '../../kv/core/keys/write-codec.js';
-import { nameStamp, type Write } from '../../kv/core/model/write.js';
+import { type AcceptStamp, nameStamp, type Write } from '../../kv/core/model/write.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { DELETE, kvOperationCodec } from '../../kv/machine/kv-codec.js';
 import type { Row, Tombstone } from '../engine.js';
+import { droppedPrefixOf } from './drops.js';
 import { guessed, withoutSkip } from './editions/rows.js';
 import type { SiteHistory } from './history.js';
 
@@ -29,7 +30,15 @@ export function rowOf(state: State, core: Core, { renames }: SiteHistory): Row {
   const { key } = state;
   const { value = null, expires } = startOf(state, core.rules);
   const at = expires === null ? null : core.exchange.utcOf(expires);
-  return { key, value, stamp: nameStamp(state), expires: at, state: encoded(state, value, renames.length) };
+  const isDropped = value === null ? droppedPrefixOf(state) !== null : undefined;
+  return { key, value, stamp: nameStamp(state), expires: at, state: encoded(state, value, renames.length), isDropped };
+}
+
+/** Marks a drop that a replica of release 0.7.0 or earlier has sent. Its other deletes may be unmarked drops. */
+export function withDropMark(row: Row): Row {
+  if (row.value !== null || row.isDropped !== undefined) return row;
+  const [state] = validStateIn(row);
+  return state === undefined || droppedPrefixOf(state) === null ? row : { ...row, isDropped: true };
 }
 
 /**
@@ -37,13 +46,23 @@ export function rowOf(state: State, core: Core, { renames }: SiteHistory): Row {
  * restored from a backup needs that stamp to delete the key again. Undefined if the row has no valid state.
  */
 export function tombstoneOf(row: Row): Tombstone | undefined {
+  const [state, era] = validStateIn(row);
+  if (state === undefined) return undefined;
+  const deleted = { ...state, operation: DELETE, summary: undefined, valueDropped: undefined };
+  return { stamp: row.stamp, state: encoded(deleted, null, era) };
+}
+
+/** The latest write of each origin in a row, under the names with which it was stored. */
+export function stampsIn(row: Row): readonly AcceptStamp[] {
+  const [state] = validStateIn(row);
+  return state === undefined ? [] : stampsOf(state);
+}
+
+function validStateIn(row: Row): ReturnType<typeof decoded> {
   try {
-    const [state, era = 0] = row.state === undefined ? [] : decoded(row);
-    if (state === undefined) return undefined;
-    const deleted = { ...state, operation: DELETE, summary: undefined, valueDropped: undefined };
-    return { stamp: row.stamp, state: encoded(deleted, null, era) };
+    return row.state === undefined ? [undefined, 0] : decoded(row);
   } catch (thrown) {
-    if (thrown instanceof RangeError) return undefined;
+    if (thrown instanceof RangeError) return [undefined, 0];
     throw thrown;
   }
 }

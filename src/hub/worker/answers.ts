@@ -1,25 +1,18 @@
-import { sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
-import { quoted } from '../../base/printable.js';
 import { type Engine, type Report, type Revocations, type Row, reporterOf, type Site } from '../engine.js';
 import { PAGE_ROWS_MAX } from '../limits.js';
-import {
-  digestOfRevocations,
-  digestOfValue,
-  type Message,
-  malformed,
-  type Peer,
-  type Replies,
-  type Request,
-} from '../protocol.js';
-import { latestTimeIn } from '../site/state-codec.js';
+import { digestOfRevocations, type Message, malformed, type Peer, type Replies, type Request } from '../protocol.js';
+import { latestTimeIn, withDropMark } from '../site/state-codec.js';
 import { type FeedEngine, feedPage, fitting } from './feed-pages.js';
+import { type HoldingEngine, holdingsOf, resend } from './holdings.js';
+import type { Receipts } from './receipts.js';
 
 /** The number of the engine's pages that one scan reads while it finds no row to send. */
 const SCANNED_PAGES_MAX = 16;
 
 export type AnsweringEngine = FeedEngine &
-  Pick<Engine, 'site' | 'report' | 'contacts' | 'commit' | 'sweep' | 'states' | 'statesOf' | 'get'>;
+  HoldingEngine &
+  Pick<Engine, 'site' | 'report' | 'contacts' | 'sweep' | 'states'>;
 
 export type Answer = Message<Replies[keyof Replies]> & {
   /** The reasons of the rows that a commit has set aside. */
@@ -37,6 +30,8 @@ export interface Caller {
   readonly heads: ReadonlyMap<string, number>;
   /** The caller's certificate, in base64. */
   readonly certificate?: string | undefined;
+  /** Absent for a caller without a certificate, which no record can revoke. */
+  readonly receipts?: Receipts | undefined;
   /** Stores the site's revocations. Absent in the simulator, whose replicas have no certificates. */
   readonly revoke?: (request: Request & { readonly call: 'revocations' }, site: Site) => Promise<Revocations>;
 }
@@ -49,7 +44,10 @@ export async function answer(request: Request, rows: readonly Row[], caller: Cal
     case 'state':
       return { head: await stateOf(request, caller), rows: [] };
     case 'commit': {
-      const reasons = await engine.commit(name, { ...request, rows });
+      const { receipts } = caller;
+      const report = receipts === undefined ? request.report : { receipts: receipts.recent, ...request.report };
+      const reasons = await engine.commit(name, { ...request, report, rows: rows.map(withDropMark) });
+      if (reasons !== null) receipts?.note(Date.now(), request.position);
       return { head: { isCommitted: reasons !== null }, rows: [], reasons: reasons ?? [] };
     }
     case 'sweep':
@@ -64,7 +62,9 @@ export async function answer(request: Request, rows: readonly Row[], caller: Cal
       return { head: { next, position: check(await engine.site(name)).position }, rows: found };
     }
     case 'holds':
-      return { head: { held: await heldAmong(engine, check(await engine.site(name)), rows) }, rows: [] };
+      return { head: await holdingsOf(engine, check(await engine.site(name)), rows), rows: [] };
+    case 'resend':
+      return { head: await resend(engine, async () => check(await engine.site(name)), rows), rows: [] };
     case 'revocations':
       if (caller.revoke === undefined) throw malformed('unknown call');
       return { head: await caller.revoke(request, check(await engine.site(name))), rows: [] };
@@ -82,7 +82,9 @@ async function stateOf(request: Request & { readonly call: 'state' }, caller: Ca
   const { engine, check, heads } = caller;
   const { name, feeds } = caller.site;
   const { wantsPeers } = request;
-  const given = request.report && { ...request.report, certificate: caller.certificate };
+  const receipts =
+    request.report === null ? undefined : await caller.receipts?.forContact(engine, name, request.report);
+  const given = request.report && { ...request.report, certificate: caller.certificate, receipts };
   const applied = new Map(given?.applied);
   // The replica judges by the heads of its last call. If a feed has grown since, it is not caught up.
   const hasFeeds = feeds.every((feed) => (applied.get(feed) ?? 0) >= (heads.get(feed) ?? 0));
@@ -99,24 +101,6 @@ async function stateOf(request: Request & { readonly call: 'state' }, caller: Ca
     ...appliedEarlier(site),
     ...revocations,
   };
-}
-
-/** Compares digests with the current values. A value that is set aside does not count, since head office cannot query it. */
-async function heldAmong(engine: AnsweringEngine, site: Site, digests: readonly Row[]): Promise<readonly boolean[]> {
-  const archived = site.archived ?? [];
-  const lost = digests.find(({ key }) => !archived.some((prefix) => key.startsWith(prefix)));
-  if (lost !== undefined) {
-    const message = `site ${site.name} does not archive the key ${quoted(lost.key)}, so a delete would remove it from the hub too`;
-    const advice = `At head office, run \`barista hub add ${site.name} --archive PREFIXES\` with all prefixes to archive.`;
-    throw new BaristaError('ERR_HUB', message, { advice });
-  }
-
-  const held: boolean[] = [];
-  for (const { key, value: digest } of digests) {
-    const value = (await engine.get(site.name, key))?.value;
-    held.push(value != null && digest !== null && sameBytes(digestOfValue(value), digest));
-  }
-  return held;
 }
 
 /**

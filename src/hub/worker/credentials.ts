@@ -4,10 +4,11 @@ import { TLSSocket } from 'node:tls';
 import { checkId } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { chainOfPeer, issuersOf, isValidAt } from '../../net/tls/chain.js';
+import { timeText } from '../../net/tls/expiry.js';
 import { readPem } from '../../net/tls/pem.js';
 import { subjectOf } from '../../net/tls/subject.js';
 import type { Engine, Site } from '../engine.js';
-import { CERTIFICATE_HEADER, SITE_HEADER } from '../protocol.js';
+import { CERTIFICATE_HEADER, LIFT_HEADER, SITE_HEADER } from '../protocol.js';
 import { certificateIn } from './revocations.js';
 
 /** The cluster that a connection claims to be of, and its evidence. */
@@ -18,6 +19,8 @@ export interface Claim {
   readonly chain: readonly X509Certificate[];
   /** That certificate, or else the one in the request's header. It serves only to refuse a revoked replica. */
   readonly shown: X509Certificate | null;
+  /** The record that has lifted the caller's revocation, if it has one. */
+  readonly lift?: string | undefined;
 }
 
 export function newToken(): string {
@@ -33,11 +36,13 @@ export function hashOfToken(token: string): string {
 export function claimOf({ headers, socket }: IncomingMessage): Claim {
   const token = /^Bearer (.+)$/.exec(headers.authorization ?? '')?.[1];
   const presented = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined;
+  const lift = headers[LIFT_HEADER];
   return {
     cluster: siteIn(String(headers[SITE_HEADER] ?? '')),
     tokenHash: token === undefined ? null : hashOfToken(token),
     chain: presented === undefined ? [] : chainOfPeer(presented),
     shown: presented ?? certificateIn(headers[CERTIFICATE_HEADER]),
+    lift: typeof lift === 'string' ? Buffer.from(lift, 'base64').toString() : undefined,
   };
 }
 
@@ -65,6 +70,24 @@ export function provenSite(claim: Claim, sites: readonly Site[], now: number): S
   throw new BaristaError('ERR_DENIED', `the hub does not accept these credentials for site ${claim.cluster}`, {
     advice,
   });
+}
+
+/** Tells head office why a claim does not hold for a site. It quotes nothing that the CA has not signed. */
+export function whyUnproven({ tokenHash, chain, shown }: Claim, { name, authority }: Site, now: number): string {
+  const [own] = chain;
+  if (tokenHash !== null && (own === undefined || authority === null))
+    return `its token is not the site's current one. Install that, or create another with \`barista hub add ${name} --new-token\``;
+  if (authority === null) return 'it has no token, and the site has no CA. Start it with --hub-token-file';
+  if (own === undefined)
+    return `no certificate has reached the worker${shown === null ? '' : '. With --site-ca, no proxy may terminate TLS'}`;
+
+  const issuers = issuersOf(chain, readPem(Buffer.from(authority), name).certificates, now);
+  if (issuers === null)
+    return `its certificate is not from the site's CA. After a rotation, run \`barista hub add ${name} --site-ca FILE\``;
+  const invalid = [own, ...issuers].find((one) => !isValidAt(one, now));
+  if (invalid === undefined) return 'its certificate is not that of a replica of this cluster';
+  const [from, to] = [invalid.validFrom, invalid.validTo].map((time) => timeText(Date.parse(time)));
+  return `${invalid === own ? 'its certificate' : "its CA's certificate"} is valid only from ${from} to ${to}`;
 }
 
 /** The CAs that may sign the site's records: its own, and those between them and the caller. Null if it has none. */

@@ -55,6 +55,12 @@ export const WORKER_METRICS: readonly Metric[] = [
     'Changes that a site had yet to send at its last contact',
     bySite((site) => site.backlog),
   ],
+  [
+    'barista_hub_site_registered_seconds',
+    "Unix time of the last change of a site's registration",
+    bySite((site) => site.registered && seconds(site.registered)),
+  ],
+  ['barista_hub_site_revoked', '1 if a site is locked out', bySite((site) => Number(site.revoked))],
   ['barista_hub_site_problem', '1 if a site has a problem', bySite((site) => Number(site.problem !== null))],
   ['barista_hub_site_rejected_rows', 'Rows of a site that are set aside', bySite((site) => site.rejected)],
 ];

@@ -15,6 +15,7 @@ import {
 } from '../protocol.js';
 import { type Answer, answer } from './answers.js';
 import { type Claim, provenSite, shownId, signersFor } from './credentials.js';
+import { Receipts } from './receipts.js';
 import type { Registrations } from './registrations.js';
 import { mergeRevocations, type RecordRules, refuseRevoked } from './revocations.js';
 
@@ -51,6 +52,7 @@ export class SiteConnection {
   readonly #socket: WebSocket;
   readonly #claim: Claim;
   readonly #shared: Shared;
+  readonly #receipts: Receipts | undefined;
   #site: Site;
   /** The caller's ID, from its certificate or else from its first report; null until it is known. */
   #replica: string | null;
@@ -64,6 +66,8 @@ export class SiteConnection {
     this.#shared = shared;
     this.#site = site;
     this.#replica = shownId(claim);
+    this.#receipts = claim.shown === null ? undefined : new Receipts();
+    this.#receipts?.note(site.contactAt, site.position);
     socket.on('message', (bytes: Buffer) => void this.#receive(bytes));
   }
 
@@ -124,7 +128,11 @@ export class SiteConnection {
       heads,
       check: (site) => this.#check(site),
       certificate: this.#claim.shown?.raw.toString('base64'),
-      revoke: (offer, site) => mergeRevocations(engine, rules, site, offer, signersFor(this.#claim, site, Date.now())),
+      receipts: this.#receipts,
+      revoke: ({ records, held }, site) => {
+        const offer = { records, held, receipts: this.#receipts?.recent ?? [] };
+        return mergeRevocations(engine, rules, site, offer, signersFor(this.#claim, site, Date.now()));
+      },
     });
     const { head, reasons = [] } = answered;
     if ('isCommitted' in head && head.isCommitted)
@@ -148,6 +156,7 @@ export class SiteConnection {
     );
     this.#refuseRevoked();
     this.#checkedAt = monotonicMs();
+    this.#receipts?.note(this.#site.contactAt, this.#site.position);
     return this.#site;
   }
 

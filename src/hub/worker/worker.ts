@@ -10,7 +10,7 @@ import { listenAt } from '../../net/listen.js';
 import { monotonicMs } from '../../net/system.js';
 import { authorityWarnings, certificatesIn, DailyWarnings, endOfPem, expiryWarning } from '../../net/tls/expiry.js';
 import { limitUpgrades, offersWebSocket, serveWithoutUpgrade } from '../../net/upgrade.js';
-import type { Engine } from '../engine.js';
+import type { Engine, Site } from '../engine.js';
 import { keepAlive } from '../heartbeat.js';
 import {
   FEED_POLL_MS,
@@ -22,9 +22,9 @@ import {
 } from '../limits.js';
 import { requireSchema } from '../open-engine.js';
 import { FIRST_SUBPROTOCOL, failureOf, SUBPROTOCOL } from '../protocol.js';
-import { claimOf, provenSite, shownId, sitesFor } from './credentials.js';
+import { type Claim, claimOf, provenSite, shownId, signersFor, sitesFor, whyUnproven } from './credentials.js';
 import { Registrations } from './registrations.js';
-import { type RecordRules, refuseRevoked } from './revocations.js';
+import { type RecordRules, refuseRevoked, withLift } from './revocations.js';
 import { countCall, type Shared, SiteConnection, type Tally } from './site-connection.js';
 import { UnknownSites } from './unknown-sites.js';
 
@@ -212,9 +212,41 @@ export class Worker {
     oldest.terminate();
   }
 
+  /** Returns the caller's site. Otherwise it throws, and records for the status why the caller was denied. */
+  async #admit(claim: Claim): Promise<Site> {
+    const { engine, registrations, rules } = this.#shared;
+    const sites = (await sitesFor(claim, engine)).map((stored) => registrations.current(stored));
+    const now = Date.now();
+    const noting = <T>(check: () => T, reason: () => string | undefined): T => {
+      try {
+        return check();
+      } catch (thrown) {
+        if (toBaristaError(thrown).code === 'ERR_DENIED') this.#unknown.note(claim, reason());
+        throw thrown;
+      }
+    };
+    const proven = noting(
+      () => provenSite(claim, sites, now),
+      () => sites[0] && whyUnproven(claim, sites[0], now),
+    );
+
+    const { shown, lift } = claim;
+    const id = shownId(claim);
+    if (id === null) return proven;
+    const site =
+      lift === undefined
+        ? proven
+        : await withLift(engine, rules, proven, { id, shown, lift }, signersFor(claim, proven, now));
+    noting(
+      () => refuseRevoked(rules, site, id, shown),
+      () => `the site has revoked replica ${id}, or its key`,
+    );
+    return site;
+  }
+
   /** From Node.js 26, `socket` is only a stream over `request.socket` if the request has a body. */
   async #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
-    const { engine, log, registrations, rules } = this.#shared;
+    const { log } = this.#shared;
     socket.on('error', () => undefined);
     try {
       const [offered] = request.headers['sec-websocket-protocol']?.split(/\s*,\s*/) ?? [];
@@ -227,11 +259,7 @@ export class Worker {
         );
       }
       const claim = claimOf(request);
-      const sites = (await sitesFor(claim, engine)).map((stored) => registrations.current(stored));
-      if (sites.length === 0) this.#unknown.note(claim);
-      const site = provenSite(claim, sites, Date.now());
-      const id = shownId(claim);
-      if (id !== null) refuseRevoked(rules, site, id, claim.shown);
+      const site = await this.#admit(claim);
       countCall(this.tally, 'connect', 'ok');
       this.#upgrades.handleUpgrade(request, socket, head, (webSocket) => {
         const connection = new SiteConnection(webSocket, claim, site, this.#shared);

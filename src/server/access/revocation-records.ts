@@ -1,11 +1,11 @@
 import type { X509Certificate } from 'node:crypto';
 import { bytesOf } from '../../base/byte-codec.js';
-import { compareKeys } from '../../base/ids.js';
+import { baseIdOf, compareKeys, type ReplicaId } from '../../base/ids.js';
 import type { SitePermissions } from '../../hub/site/revocations.js';
 import type { RecordRules, Verdicts } from '../../hub/worker/revocations.js';
 import { ReplicaKeys } from '../../net/tls/replica-keys.js';
 import type { AccessControl } from '../access-control.js';
-import { chainOf, type StoredCertificate, storedCertificate } from './certificate-record.js';
+import { type CertificateRecord, chainOf, type StoredCertificate, storedCertificate } from './certificate-record.js';
 import { currentRecords, type StoredRecord, storedRecord, subjectKey } from './current-records.js';
 import { keyOf, partsOfValue, RECORD_BYTES_MAX, RESERVED } from './record.js';
 
@@ -46,6 +46,12 @@ export function sitePermissions(control: AccessControl): SitePermissions {
       cached = texts.includes('') ? null : { keys, records };
       return records;
     },
+    liftAmong(records, replica) {
+      if (control.isRevoked(replica)) return null;
+      const name = baseIdOf(replica as ReplicaId);
+      const own = allOf(records).filter(({ stored }) => 'record' in stored && stored.record.name === name);
+      return own.at(-1)?.text ?? null;
+    },
     newKeyOf(text) {
       const key = readOf(text, null, [])?.key;
       const isNew = key !== undefined && !signed.all().includes(key);
@@ -69,22 +75,31 @@ function verdictsOf(records: readonly string[]): Verdicts {
   const all = allOf(records).map(({ stored }) => stored);
   const current = currentRecords(all.filter((stored) => 'record' in stored));
   const published = all.flatMap((stored) => ('published' in stored ? [stored.published] : []));
+  const ofId = (id: string): readonly number[] => {
+    if (current.get(subjectKey('replica', id))?.record.grants.replicate.length !== 0) return [];
+    const own = all.flatMap((stored) => ('record' in stored && stored.record.name === id ? [stored.record] : []));
+    const removals = own.filter(({ grants }) => grants.replicate.length === 0).map(({ version }) => version);
+    // A revocation that is repeated after a restore counts from the first time. One that was lifted does not count.
+    const liftedAt = Math.max(...own.map(({ version }) => (removals.includes(version) ? 0 : version)));
+    return [Math.max(...removals), ...removals.filter((version) => version > liftedAt)];
+  };
+  const ofKey = (id: string, certificate: X509Certificate | 'unknown'): readonly number[] =>
+    published
+      .filter((record) => record.name === id && (certificate === 'unknown' || revokes(record, certificate)))
+      .map(({ version }) => version);
   return {
-    isReplaced: (id) => published.some(({ name }) => name === id),
-    refuses(id, certificate) {
-      if (current.get(subjectKey('replica', id))?.record.grants.replicate.length === 0) return true;
-      const keys = new ReplicaKeys();
-      keys.replace(
-        published
-          .filter(({ name }) => name === id)
-          .flatMap((record) => {
-            const by = chainOf(record)?.[0];
-            return by === undefined ? [] : [{ by, keys: record.replaces ?? [] }];
-          }),
-      );
-      return certificate !== null && keys.refusalOf(certificate, null) !== null;
+    revokedAt(id, certificate) {
+      const times = [...ofId(id), ...(certificate === null ? [] : ofKey(id, certificate))];
+      return times.length === 0 ? null : Math.min(...times);
     },
   };
+}
+
+function revokes(record: CertificateRecord, certificate: X509Certificate): boolean {
+  const by = chainOf(record)?.[0];
+  const keys = new ReplicaKeys();
+  keys.replace(by === undefined ? [] : [{ by, keys: record.replaces ?? [] }]);
+  return keys.refusalOf(certificate, null) !== null;
 }
 
 /** Returns the records in key order, without verifying them. */

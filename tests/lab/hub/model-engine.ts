@@ -7,6 +7,7 @@ import {
   lagOf,
   MISSED_REASON,
   type Page,
+  type Refusal,
   type Rejections,
   type Report,
   type Row,
@@ -122,6 +123,10 @@ export class ModelEngine implements AnsweringEngine {
     return row !== undefined && kindOf(row) === 'value' ? row : null;
   }
 
+  async lastArchived(): Promise<Row | null> {
+    return null;
+  }
+
   async states(_site: string, after: string): Promise<readonly Row[]> {
     const next = [...this.data.rows.values()].filter(({ key }) => compareKeys(key, after) > 0);
     return next.sort((a, b) => compareKeys(a.key, b.key)).slice(0, PAGE_ROWS);
@@ -132,6 +137,10 @@ export class ModelEngine implements AnsweringEngine {
   }
 
   async unknown(): Promise<readonly string[]> {
+    return [];
+  }
+
+  async refusals(): Promise<readonly Refusal[]> {
     return [];
   }
 

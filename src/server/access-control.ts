@@ -19,7 +19,7 @@ import { chainOf } from './access/certificate-record.js';
 import { DenialLog } from './access/denial-log.js';
 import { type GuardedGroup, guardedGroup } from './access/group-guard.js';
 import { guarded } from './access/guard.js';
-import { needsOf } from './access/needs.js';
+import { type Need, needsOf } from './access/needs.js';
 import { nameInToken, PermissionStore, type PermissionStoreParts } from './access/permission-store.js';
 import { isEmpty, NO_GRANTS } from './access/record.js';
 import { refusalOfUser, revoked, unknownCaller } from './access/refusals.js';
@@ -199,6 +199,17 @@ export class AccessControl {
   /** Returns why a caller may not record a backup, or null. It takes the same permission as making one. */
   refusalToRecordBackup(principal: Principal): BaristaError | null {
     return this.#logged(principal, 'recordBackup', this.#refusalOf(principal, 'exportBatch', 'back up'));
+  }
+
+  /** Returns why a caller may not ask the hub about these keys, or null. Sending their values again counts as a write. */
+  refusalToDrop(principal: Principal, keys: readonly string[], resends: boolean): BaristaError | null {
+    const roles = resends ? (['read', 'write'] as const) : (['read'] as const);
+    const needs = keys.flatMap((key) => roles.map((role): Need => ({ role, on: { key } })));
+    const refusal =
+      principal.kind === 'user'
+        ? refusalOfUser(needs, principal, this.#permissions)
+        : this.#refusalOf(principal, 'status', 'drop the keys of');
+    return this.#logged(principal, 'confirmDrop', refusal);
   }
 
   /** Returns why a caller may not list the fleet, or null. A replica that gets no records may not ask for them either. */

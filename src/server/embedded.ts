@@ -404,7 +404,7 @@ class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
   }
 
   async dropArchived(options: DropOptions): Promise<Dropped> {
-    checkOptions<DropOptions>(options, { prefix: true, before: true, dryRun: true }, 'dropArchived');
+    checkOptions<DropOptions>(options, { prefix: true, before: true, dryRun: true, attachments: true }, 'dropArchived');
     const { checkRange, dropArchived } = await import('./drop-archived.js');
     checkRange(options);
     const hub = this.#replica.openHubLink?.();

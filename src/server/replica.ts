@@ -111,8 +111,9 @@ async function openParts(assembly: Assembly): Promise<RunningReplica> {
     const { connectToHub } = await import('../hub/site/connect.js');
     const { sitePermissions } = await import('./access/revocation-records.js');
     const permissions = store.control === null ? undefined : sitePermissions(store.control);
-    const { uplink, link } = connectToHub(options.hub, { driver, certificates, permissions, log: options.log });
+    const { uplink, link, drops } = connectToHub(options.hub, { driver, certificates, permissions, log: options.log });
     opened.uplink = assembly.add(uplink);
+    opened.drops = assembly.add(drops);
     openHubLink = () => link.another();
     opened.hubCertificatesEnd = () => link.certificatesEnd();
   }

@@ -1,6 +1,7 @@
 import type { RunningBaristaSql } from '../../gateways/barista-sql/start.js';
 import type { ServedGroup } from '../../group/host/served-group.js';
 import type { RunningPostgres } from '../../group/postgres/postgres.js';
+import type { DropRelay } from '../../hub/site/drop-relay.js';
 import type { Uplink } from '../../hub/site/uplink.js';
 import type { LinkKeeper } from '../../kv/driver/link-keeper.js';
 import type { CallListener } from '../../net/call-listener.js';
@@ -29,6 +30,7 @@ export interface Opened {
   discovery?: Discovery;
   web?: Web;
   uplink?: Uplink;
+  drops?: DropRelay;
   hubCertificatesEnd?: () => number;
   fleet?: Fleet;
 }

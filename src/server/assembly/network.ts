@@ -7,6 +7,7 @@ import { StallWatch } from '../../kv/driver/loop/flush-gate.js';
 import { served } from '../../kv/driver/served.js';
 import { machineClock } from '../../net/system.js';
 import { ReplicaConnection } from '../../rpc/client.js';
+import { type ConfirmDrop, NO_HUB } from '../../rpc/confirm-drop.js';
 import { type AnswerFleet, NO_FLEET } from '../../rpc/fleet.js';
 import type { RecordBackup } from '../../rpc/record-backup.js';
 import type { Listener } from '../../rpc/server.js';
@@ -66,6 +67,7 @@ export async function listen(assembly: Assembly, store: Store, { host, port }: A
     service: { ...(control?.guard(unguarded) ?? unguarded), arriving: () => driver.arriving() },
     group: group === undefined ? NO_GROUP : (control?.guardGroup(group) ?? group),
     recordBackup: backupRecorder(assembly, store),
+    confirmDrop: dropConfirmer(assembly, store),
     remains,
     inspections: servedInspections(relay, control),
     fleet: opened.fleet === undefined ? NO_FLEET : servedFleet(opened.fleet, store),
@@ -104,6 +106,21 @@ function backupRecorder({ environment }: Assembly, { control, lastBackup }: Stor
       return done(fail(toBaristaError(thrown, 'ERR_STORAGE')));
     }
     done(succeed(undefined));
+  };
+}
+
+function dropConfirmer({ opened }: Assembly, { control }: Store): ConfirmDrop {
+  return (request, done, principal) => {
+    const { entries, resends } = request;
+    const keys = entries.map(({ key }) => key);
+    const refusal = control?.refusalToDrop(principal, keys, resends) ?? null;
+    if (refusal !== null) return done(fail(refusal));
+    if (opened.drops === undefined) return NO_HUB(request, done, principal);
+    const rows = entries.map((entry) => ({ expires: null, ...entry }));
+    opened.drops.ask(resends ? 'resend' : 'holds', rows).then(
+      ({ held, removed = held.map(() => false) }) => done(succeed({ held, removed })),
+      (thrown) => done(fail(toBaristaError(thrown))),
+    );
   };
 }
 

@@ -76,6 +76,10 @@ const ROWS = {
   readAttachment: { keys: `${READERS} ${PEERS}`, with: (key) => ({ name: { key, hash: '0'.repeat(64), size: 1 } }) },
   missingAttachments: { admits: `carrier ${PEERS}` },
   checkAttachments: { admits: 'admin' },
+  confirmDrop: {
+    keys: READERS,
+    with: (key) => ({ entries: ['till/0', key].map((one) => ({ key: one, stamp: '', value: Uint8Array.of(0) })) }),
+  },
   recordBackup: { admits: 'carrier' },
   fleet: { admits: `${ANY_USER} member nonMember` },
   remains: { admits: 'admin' },

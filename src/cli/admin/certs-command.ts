@@ -44,10 +44,10 @@ renew does not cover users. It prints one line per replica:
   renewed ID until TIME
   skipped ID: revoked|retired|not a member
 
-revoke ID revokes the keys of a replica that are older than its newest, or than
-that of --keep. It issues no new key, so the machine that has replaced a stolen
-one stays admitted. Run it after you restore a backup that was taken before
-\`barista invite --replace\`. It prints one line per key:
+revoke ID revokes the keys of a replica that are older than that of --keep, or
+than that of the last \`barista invite --replace\`. It issues no new key, so the
+machine that has replaced a stolen one stays admitted. Run it after you restore
+a backup that was taken before that invitation. It prints one line per key:
   revoked|kept ID key HASH from TIME
 
 Exit status:
@@ -56,6 +56,7 @@ Exit status:
      or with --wait, a member has not adopted its certificate
      revoke: the replica is unreachable, or the CA knows of no earlier key
   2  invalid option, or a file already exists
+     revoke: the CA cannot tell which key is in use, and needs --keep
 
 Examples:
   barista certs init certs --cluster shop --replicas till-1,till-2,hub \\
@@ -91,7 +92,7 @@ export function addCertsCommand(program: Command, run: (request: CertsRequest) =
     .addOption(new Option('--users <names>', 'for init: the users (default: none)').argParser(names))
     .addOption(daysOption())
     .addOption(authorityOption())
-    .option('--keep <file>', 'for revoke: the invitation or certificate to keep (default: the newest)')
+    .option('--keep <file>', 'for revoke: the invitation or certificate to keep (default: the last replacement)')
     .addOption(waitOption())
     .addOption(waitTimeoutOption())
     .addHelpText('after', HELP);

@@ -99,7 +99,7 @@ async function invite(
   const authorities = [...new Map(trusted.map((one) => [one.fingerprint256, one])).values()];
   writeSecret(out, invitationText({ ...invited, records }, { certificate, key, authorities }));
   try {
-    saveIssued(task.authority, authority, id, certificate);
+    saveIssued(task.authority, authority, id, certificate, task.replaces ? 'replacement' : 'invitation');
   } catch (thrown) {
     // The CA could not renew a certificate that it has no record of.
     rmSync(out, { force: true });

@@ -6,8 +6,9 @@ import { hasIssued, isSameKey } from '../../net/tls/chain.js';
 import { timeText } from '../../net/tls/expiry.js';
 import { replicaIn } from '../../net/tls/peer-certificates.js';
 import { hashOfKey } from '../../net/tls/replica-keys.js';
-import { storedCertificate } from '../../server/access/certificate-record.js';
+import { type CertificateRecord, chainOf, storedCertificate } from '../../server/access/certificate-record.js';
 import {
+  issuedAs,
   issuedCertificates,
   ofNewestKey,
   publish,
@@ -25,7 +26,7 @@ export interface RevokeTask {
   readonly replica: string;
   /** The directory with the CA key. */
   readonly authority: string;
-  /** The invitation or certificate whose key stays admitted; null for the newest. */
+  /** The invitation or certificate whose key stays admitted; null for the last replacement. */
   readonly keep: string | null;
 }
 
@@ -40,25 +41,22 @@ export async function handleRevoke(request: ClientRequest, task: RevokeTask): Pr
 
   return withReplica({ ...request, at: [status.at], tls: credentialsOf(task, request.tls) }, async (replica) => {
     const issued = (await issuedCertificates(task.authority, authority, replica, timeoutMs)).get(id) ?? [];
-    const kept = chosen ?? ofNewestKey(issued, Date.now()).at(-1);
+    const records = recordsIn(await replacementRecords(authority, replica, timeoutMs), authority);
+    const kept = chosen ?? keptByDefault(task, issued, records);
     const keys = firstOfEachKey(kept === undefined ? issued : [...issued, kept]);
     const position = keys.findIndex((one) => kept !== undefined && isSameKey(one, kept));
     // A single key may be the stolen one, if its replacement was invited from another copy of the CA's directory.
     if (kept === undefined || (position === 0 && chosen === null)) throw nothingToRevoke(id, keys.length);
 
-    const records = await replacementRecords(authority, replica, timeoutMs);
-    if (isListed(kept, records, authority))
+    if (records.some(({ replaces }) => replaces?.includes(hashOfKey(kept))))
       throw new BaristaError('ERR_DENIED', `the key of replica ${printable(id)} that would be kept is revoked`, {
         advice: 'Nothing was changed. Name the invitation that is in use with --keep.',
       });
 
     await publish(replica, timeoutMs, authority, id, kept, keys.slice(0, position).map(hashOfKey));
-    await showLines(
-      keys.map((one, at) => {
-        const from = timeText(Date.parse(one.validFrom));
-        return `${at < position ? 'revoked' : 'kept'} ${printable(id)} key ${hashOfKey(one).slice(0, 12)} from ${from}`;
-      }),
-    );
+    await showLines(keys.map((one, at) => `${at < position ? 'revoked' : 'kept'} ${printable(id)} ${describe(one)}`));
+    if (chosen === null && position < keys.length - 1)
+      printMessage('the later invitations were made without --replace. If one of them is in use, name it with --keep');
     printMessage(`each replica refuses the earlier keys of replica ${id} as soon as it syncs`);
   });
 }
@@ -70,16 +68,42 @@ function firstOfEachKey(certificates: readonly X509Certificate[]): readonly X509
     .filter((one, at, all) => all.findIndex((other) => isSameKey(one, other)) === at);
 }
 
-/** True if one of the records revokes the certificate's key by name. */
-function isListed(
-  certificate: X509Certificate,
-  records: ReadonlyMap<string, Uint8Array>,
-  authority: Authority,
-): boolean {
-  return [...records].some(([key, value]) =>
-    storedCertificate(key, value, clusterOf(authority), authority.trusted)?.published.replaces?.includes(
-      hashOfKey(certificate),
-    ),
+/**
+ * Chooses the key of the last `invite --replace`. The CA cannot tell whether any other invitation was ever used, and
+ * keeping an unused one would lock out the running machine.
+ */
+function keptByDefault(
+  { replica: id, authority: folder }: RevokeTask,
+  issued: readonly X509Certificate[],
+  records: readonly CertificateRecord[],
+): X509Certificate | undefined {
+  const isAmong = (some: readonly X509Certificate[], one: X509Certificate): boolean =>
+    some.some((other) => isSameKey(one, other));
+  const replacements = [...issuedAs(folder, 'replacement'), ...records.flatMap((it) => chainOf(it)?.slice(0, 1) ?? [])];
+  const lastOf = (some: readonly X509Certificate[]): X509Certificate | undefined =>
+    ofNewestKey(some, Date.now()).at(-1);
+  const [replacement, newest] = [lastOf(issued.filter((one) => isAmong(replacements, one))), lastOf(issued)];
+  const keys = firstOfEachKey(issued);
+  if (newest === undefined || keys.length === 1) return newest;
+
+  // An earlier release has not recorded the purpose of an invitation. A second key is then taken for the replacement.
+  const later = keys.slice(1 + keys.findIndex((one) => replacement !== undefined && isSameKey(one, replacement)));
+  const invitations = issuedAs(folder, 'invitation');
+  if (replacement !== undefined && later.every((one) => isAmong(invitations, one))) return replacement;
+  if (replacement === undefined && keys.length === 2 && !isAmong(invitations, newest)) return newest;
+
+  const message = `this CA cannot tell which key of replica ${printable(id)} is in use: ${keys.map(describe).join('; ')}`;
+  const advice = "Nothing was changed. Name the running machine's invitation or certificate with --keep.";
+  throw new BaristaError('ERR_OPTION', message, { advice });
+}
+
+function describe(certificate: X509Certificate): string {
+  return `key ${hashOfKey(certificate).slice(0, 12)} from ${timeText(Date.parse(certificate.validFrom))}`;
+}
+
+function recordsIn(stored: ReadonlyMap<string, Uint8Array>, authority: Authority): readonly CertificateRecord[] {
+  return [...stored].flatMap(
+    ([key, value]) => storedCertificate(key, value, clusterOf(authority), authority.trusted)?.published ?? [],
   );
 }
 

@@ -58,12 +58,29 @@ export function ofNewestKey(certificates: readonly X509Certificate[], now: numbe
   return sorted.filter((one) => newest !== undefined && isSameKey(one, newest));
 }
 
+/** How `barista invite` has issued a certificate: with `--replace`, or without. Its file's name records that. */
+export type Purpose = 'replacement' | 'invitation';
+
+/** The certificates in the CA's directory that were issued for a purpose. Release 0.7.0 recorded none. */
+export function issuedAs(folder: string, purpose: Purpose): readonly X509Certificate[] {
+  return certificatesIn(join(folder, ISSUED_FOLDER), `.${purpose}.crt`);
+}
+
 /** Durably adds a certificate to the CA's directory. Returns its path. */
-export function saveIssued(folder: string, authority: Authority, id: string, certificate: X509Certificate): string {
+export function saveIssued(
+  folder: string,
+  authority: Authority,
+  id: string,
+  certificate: X509Certificate,
+  purpose?: Purpose,
+): string {
   const issued = join(folder, ISSUED_FOLDER);
   const until = new Date(certificate.validTo).toISOString().slice(0, 10);
   const name = fileNameOf('replica', id).slice(0, NAME_LENGTH_MAX);
-  const path = join(issued, `${name}.${until}.${certificate.serialNumber.slice(-8)}.crt`);
+  const path = join(
+    issued,
+    `${name}.${until}.${certificate.serialNumber.slice(-8)}${purpose === undefined ? '' : `.${purpose}`}.crt`,
+  );
   try {
     makeDirectory(issued);
   } catch (thrown) {
@@ -105,7 +122,7 @@ export async function replacementRecords(
 }
 
 /** An unreadable file is an error, because it may have been the newest certificate. */
-function certificatesIn(folder: string): readonly X509Certificate[] {
+function certificatesIn(folder: string, ending = '.crt'): readonly X509Certificate[] {
   let names: readonly string[];
   try {
     names = existsSync(folder) ? readdirSync(folder) : [];
@@ -113,6 +130,6 @@ function certificatesIn(folder: string): readonly X509Certificate[] {
     throw fileError('ERR_OPTION', thrown, 'list', folder);
   }
   return names
-    .filter((name) => name.startsWith('replica-') && name.endsWith('.crt'))
+    .filter((name) => name.startsWith('replica-') && name.endsWith(ending))
     .flatMap((name) => readAuthorityFile(join(folder, name)).certificates);
 }

@@ -1,4 +1,4 @@
-import { rmSync } from 'node:fs';
+import { readdirSync, renameSync, rmSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { pageOf } from '../../support/as-printed.js';
 import { invitedShop, valueAt } from './invited.js';
@@ -67,4 +67,44 @@ test("a copy of the CA's directory that lacks the replacement claims no success,
   expect(await signed('certs revoke till --keep next.invite')).toMatchObject({ status: 0 });
 
   expect([await statusWith(stolen), await statusWith(next)]).toEqual([1, 0]);
+});
+
+test('an unused invitation does not take the place of the replacement', async () => {
+  const { stolen, next, statusWith, signed } = await restoredShop();
+  await signed('invite till --out spare.invite');
+
+  expect(verdictsOf(await signed('certs revoke till'))).toEqual(['revoked till', 'kept till', 'kept till']);
+  expect([await statusWith(stolen), await statusWith(next)]).toEqual([1, 0]);
+});
+
+test('without a replacement, the operator must say which key is in use', async () => {
+  const { local, depot, invite, signed } = await invitedShop();
+  const [first, second] = [
+    await invite('till', '--days 100', 'first.invite'),
+    await invite('till', '--days 100', 'second.invite'),
+  ];
+  const statusWith = async (file) =>
+    (await local(`status --at ${addressOf(depot)} --tls-cert ${file} --timeout 60s`)).status;
+
+  expect(await signed('certs revoke till')).toMatchObject({
+    status: 2,
+    out: '',
+    error: expect.stringContaining('--keep'),
+  });
+  expect([await statusWith(first), await statusWith(second)]).toEqual([0, 0]);
+  expect(await signed('certs revoke till --keep second.invite')).toMatchObject({ status: 0 });
+  expect([await statusWith(first), await statusWith(second)]).toEqual([1, 0]);
+});
+
+test.each([
+  ['keeps the second of two keys', 0, [1, 0]],
+  ['does not choose among three', 2, [0, 0]],
+])("with the CA's directory of release 0.7.0, it %s", async (_, status, admitted) => {
+  const { stolen, next, path, statusWith, signed } = await restoredShop();
+  if (status !== 0) await signed('invite till --out spare.invite');
+  for (const name of readdirSync(path('certs/issued')))
+    renameSync(path(`certs/issued/${name}`), path(`certs/issued/${name.replace(/\.[a-z]+\.crt$/, '.crt')}`));
+
+  expect(await signed('certs revoke till')).toMatchObject({ status });
+  expect([await statusWith(stolen), await statusWith(next)]).toEqual(admitted);
 });

@@ -142,6 +142,24 @@ export function runArchiveStories(database: Database): void {
     expect(await database.dump(chain.url)).not.toContain('secret');
   });
 
+  test('hub add says which prefixes it replaces, and its advice restores them', async () => {
+    const { url, engine } = await Chain.start(await database.create());
+    const add = (...words: string[]) => hub(url, ['add', 'shop', ...words]);
+    expect((await add('--archive', 'sale/,refund/')).stderr).toBe('');
+    expect((await add('--new-token')).stderr).toBe('');
+    expect((await add('--archive', 'sale/,refund/,order/')).stderr).not.toContain('no longer');
+
+    const { exitCode, stdout, stderr } = await add('--archive', 'order/');
+    expect([exitCode, stdout, stderr]).toEqual([
+      0,
+      '',
+      expect.stringContaining('no longer covers "sale/", "refund/".'),
+    ]);
+    await add(.../barista hub add shop (.*)/.exec(stderr)[1].split(' '));
+    expect((await engine.site('shop')).archived).toEqual(['sale/', 'refund/', 'order/']);
+    expect((await add('--no-archive')).stderr).toContain('no longer covers "sale/"');
+  });
+
   test('hub forget and hub remove say what they match', async () => {
     const chain = await Chain.start(await database.create());
     await chain.add('shop', { archive: [''] });

@@ -1,24 +1,24 @@
 import { describe, expect, test } from 'vitest';
 import { MISSING } from '../group/postgres/installed.js';
-import { pageOf } from '../support/as-printed.js';
 import { runArchiveStories } from './archive-stories.js';
 import { Chain } from './chain.js';
+import { dropAt } from './drop-stories.js';
+import { SALES_QUERY } from './head-office.js';
 import { serverForAll, sql } from './postgres-server.js';
 
 describe.skipIf(MISSING !== null)('the archive in PostgreSQL', { timeout: 300_000 }, () => {
   const server = serverForAll();
 
-  test('the documented query has each sale once, after a correction, a delete and a late refund', async () => {
+  test('the documented query has each sale once, after a correction, a drop and a late refund', async () => {
     const chain = await Chain.start(await server().newDatabase());
     await chain.add('shop', { archive: ['sale/'] });
     const till = await chain.replica('shop', 'till');
     await till.session.put('sale/2', '{"cents":5}');
     for (const value of ['{"cents":1}', '{"cents":2}', null, '{"refunded":true}']) {
-      await (value === null ? till.session.delete('sale/1') : till.session.put('sale/1', value));
+      await (value === null ? dropAt(till, '--before', 'sale/2') : till.session.put('sale/1', value));
       await chain.untilSent(till);
     }
-    const [query] = /select distinct on.*?;/s.exec(pageOf('operate/hub-queries.md'));
-    expect((await sql(chain.url, query)).map(({ cents }) => cents)).toEqual([2, 5]);
+    expect((await sql(chain.url, SALES_QUERY)).map(({ cents }) => cents)).toEqual([2, 5]);
   });
 
   test('a prefix matches only at the beginning of a key', async () => {

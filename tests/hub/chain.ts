@@ -113,6 +113,7 @@ export class Chain {
       warnings,
       stop,
       session,
+      openSession: (options) => openSession(route, options),
       sessionWith: (codec) => openSession(route, { codec }),
       content: async () =>
         Object.fromEntries((await session.collection('').scan().toArray()).map(({ key, value }) => [key, value])),
@@ -163,13 +164,13 @@ export class Chain {
     return until('the hub has the values', async () => expect(await this.content(site)).toEqual(expected));
   }
 
-  /** Saves the tables of the hub. Returns the function that restores them. */
-  async backUp() {
+  /** Saves the tables of the hub. Returns the function that restores them, and then runs `more` in that transaction. */
+  async backUp(more = '') {
     const tables = ['sites', 'values', 'states', 'replicas', 'feeds', 'feed_entries', 'feed_gaps', 'unknown_sites'];
     const snapshot = tables.map((table) => `create table saved_${table} as table hub.${table}`);
     await sql(this.url, `begin isolation level repeatable read; ${snapshot.join(';')}; commit`);
     const restore = tables.map((table) => `delete from hub.${table}; insert into hub.${table} table saved_${table}`);
-    return () => until('the tables are restored', () => sql(this.url, restore.join(';')));
+    return () => until('the tables are restored', () => sql(this.url, [...restore, more].join(';')));
   }
 
   /** Sends keys with their values, or null for a delete. */

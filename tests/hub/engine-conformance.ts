@@ -145,7 +145,7 @@ export function runEngineConformance(database) {
     const site = await newSite();
     await commit(site, [row('a', '1')]);
     await engine.init();
-    expect([await engine.version(), await contentOf(site)]).toEqual([{ version: 1, revision: 4 }, { a: '1' }]);
+    expect([await engine.version(), await contentOf(site)]).toEqual([{ version: 1, revision: 5 }, { a: '1' }]);
   });
 
   const archiveOf = async (site) =>
@@ -242,7 +242,7 @@ export function runEngineConformance(database) {
 
     expect(await engine.erase(site, 'c/1')).toEqual({ count: 3, isAtSite: true });
     expect(await engine.erase(site, 'c/1')).toEqual({ count: 0, isAtSite: true });
-    expect(await engine.statesOf(site, ['c/1'])).toEqual([row('c/1', null, '')]);
+    expect(await engine.statesOf(site, ['c/1'])).toEqual([{ ...row('c/1', null, ''), isErased: true }]);
     await commit(site, [{ ...row('c/1', null, '3'), state }]);
     expect(await engine.erase(site, 'c/1')).toEqual({ count: 0, isAtSite: false });
     expect((await engine.statesOf(site, ['c/1']))[0]?.state).toBeUndefined();

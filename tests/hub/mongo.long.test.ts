@@ -10,10 +10,13 @@ import { pageOf } from '../support/as-printed.js';
 import { releaseWithFormat3 } from '../system/releases/released.js';
 import { runArchiveStories } from './archive-stories.js';
 import { Chain, untilHas } from './chain.js';
+import { runDropStories } from './drop-stories.js';
 import { runEngineConformance } from './engine-conformance.js';
 import { runKills } from './kills.js';
 import { HAS_MONGO, inMongo, MongoCluster, ROUTER } from './mongo-cluster.js';
+import { onMongo } from './mongo-office.js';
 import { Daemon } from './processes.js';
+import { runTheftStories } from './theft-stories.js';
 import { until } from './until.js';
 
 describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
@@ -52,6 +55,9 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
         return all.flat().flatMap(Object.values).join();
       }),
   });
+
+  runDropStories(onMongo(() => cluster.newDatabase()));
+  runTheftStories(onMongo(() => cluster.newDatabase()));
 
   runEngineConformance({
     archived,

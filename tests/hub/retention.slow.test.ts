@@ -31,14 +31,14 @@ describe.skipIf(MISSING !== null)('a shop that drops old sales', { timeout: 300_
     return chain;
   }
 
-  /** Runs the manual's command at a replica. */
+  /** Runs the manual's command at a replica, with a link of its own to the hub. */
   function drop(chain, till, more = '') {
     const [recipe] = /barista drop .*?(?=\n *```)/s.exec(pageOf('operate/hub.md'));
     const command = recipe
       .replace('barista', `${process.execPath} ${CLI}`)
-      .replace('127.0.0.1:7070', `127.0.0.1:${till.listener.address.port}`)
-      .replace(/--hub \S+ --hub-ca \S+/, `--hub ${chain.worker.at},127.0.0.1:${chain.deadPort}`);
-    return execa('bash', ['-c', `${command} ${more}`], { cwd: chain.folder, reject: false });
+      .replace('127.0.0.1:7070', `127.0.0.1:${till.listener.address.port}`);
+    const uplink = `--hub ${chain.worker.at},127.0.0.1:${chain.deadPort} --hub-token-file shop-17.token`;
+    return execa('bash', ['-c', `${command} ${uplink} ${more}`], { cwd: chain.folder, reject: false });
   }
 
   const salesAtHub = async (chain) =>
@@ -163,11 +163,22 @@ describe.skipIf(MISSING !== null)('a shop that drops old sales', { timeout: 300_
     const link = till.openHubLink();
     onTestFinished(() => link.close());
     const slow = { call: (...words) => link.call(...words).finally(() => till.session.put(old(7), 'refunded')) };
-    expect(await dropArchived({ session: ({ codec }) => till.sessionWith(codec) }, slow, RANGE)).toEqual({
+    expect(await dropArchived({ session: till.openSession }, slow, RANGE)).toEqual({
       dropped: 127,
       kept: 1,
     });
     expect(await till.content()).toEqual({ [old(7)]: 'refunded' });
+  });
+
+  test('does not count a sale as kept that another drop has deleted meanwhile', async () => {
+    const chain = await newChain();
+    const till = await chain.replica('shop', 'till');
+    await till.session.put(old(1), 'paid');
+    await chain.untilSent(till);
+    const link = till.openHubLink();
+    onTestFinished(() => link.close());
+    const overtaken = { call: (...words) => drop(chain, till).then(() => link.call(...words)) };
+    expect(await dropArchived({ session: till.openSession }, overtaken, RANGE)).toEqual({ dropped: 0, kept: 0 });
   });
 
   test('does so from a program, also with values of the largest size', async () => {
@@ -181,6 +192,7 @@ describe.skipIf(MISSING !== null)('a shop that drops old sales', { timeout: 300_
     for (const name of [1, 2, 3]) await till.session().put(old(name), 'x'.repeat(2 ** 20));
     for (const before of [day(90), undefined])
       await expect(till.dropArchived({ ...RANGE, before })).rejects.toMatchObject({ code: 'ERR_OPTION' });
+    await expect(till.dropArchived({ ...RANGE, attachments: true })).rejects.toMatchObject({ code: 'ERR_OPTION' });
     await until('the hub has the sales', async () => (await till.dropArchived({ ...RANGE, dryRun: true })).kept === 0);
     expect(await till.dropArchived(RANGE)).toEqual({ dropped: 3, kept: 0 });
     await chain.untilHubHas('shop', {});

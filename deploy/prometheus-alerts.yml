@@ -1,6 +1,11 @@
 # Prometheus alert rules for Barista. Add this file to `rule_files`. Replicas are expected to be offline at times, so
 # the thresholds are generous. Adjust them to your network.
 #
+# A shop may be switched off for a long weekend, so a peer, a member or a site may be away for 4 days. The label
+# `availability` of a scrape target changes that:
+#   always     its peers and members are never switched off: alert after 6 hours
+#   part-time  the target itself is switched off at times: BaristaDown waits for 4 days too
+#
 # One Prometheus may watch several clusters, even with the same names and replica IDs. So the rules keep the labels of
 # each target, and identify a cluster by `cluster_id` and a group by `group_id`.
 #
@@ -10,7 +15,9 @@ groups:
   - name: barista
     rules:
       - alert: BaristaDown
-        expr: up{job=~"barista.*"} == 0
+        expr: >-
+          up{job=~"barista.*", availability!="part-time"} == 0
+          or max_over_time(up{job=~"barista.*", availability="part-time"}[4d]) == 0 and up offset 4d
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -66,30 +73,53 @@ groups:
           summary: "Cluster {{ $labels.cluster_name }} ({{ $labels.cluster_id }}) has no complete backup from the last 36 hours"
           action: Run `barista backup` to a file or a directory, and check that it exits with status 0. Then check its schedule.
 
+      # 90 hours and the wait make 4 days. The last clause keeps a Prometheus without that much history quiet.
       - alert: BaristaPeerUnreached
-        expr: barista_peer_up == 0
+        expr: >-
+          barista_peer_up{availability="always"} == 0
+          or barista_peer_up == 0 and max_over_time(barista_peer_up[90h]) == 0
+          and max_over_time(barista_peer_up[4d] offset 90h)
         for: 6h
         labels: { severity: warning }
         annotations:
-          summary: "Replica {{ $labels.peer }} has been unreachable from {{ $labels.instance }} for 6 hours"
+          summary: "Replica {{ $labels.peer }} stays unreachable from {{ $labels.instance }}"
           action: Check the network and the address. If the machine will not return, run `barista retire`.
 
       # An unrestricted replica reports on every member, also on one that Prometheus cannot scrape. A scrape that meets a
       # slow flush lacks these series, and the range keeps that from restarting the wait.
+      #
+      # A member that is switched off cannot withdraw its last notices, so only the lasting ones count. Its peers may have
+      # an unfinished sync until it returns.
       - alert: BaristaMemberNotice
-        expr: max_over_time(barista_fleet_notices{code!="absent"}[5m]) > 0
+        expr: |-
+          max_over_time(barista_fleet_notices{code!="absent"}[5m]) > 0
+          unless (
+            max_over_time(barista_fleet_notices{code!~"disk|.*certificate|two-keys|old-key|permissions|copied|namesakes"}[5m])
+            and ignoring (code) max_over_time(barista_fleet_notices{code="absent", availability!="always"}[5m])
+          )
+          unless (
+            max_over_time(barista_fleet_notices{code=~"unsent|unclaimed|snapshot|gaps"}[5m])
+            and ignoring (code, member) max_over_time(barista_fleet_notices{code="absent", availability!="always"}[5m])
+          )
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "Replica {{ $labels.member }} has the notice {{ $labels.code }}, according to {{ $labels.instance }}"
           action: Run `barista fleet`, which prints the notice with its advice.
 
+      # 90 hours and the wait make 4 days. The last clause covers a member that was never heard of.
       - alert: BaristaMemberAbsent
-        expr: max_over_time(barista_fleet_notices{code="absent"}[5m]) > 0
+        expr: |-
+          max_over_time(barista_fleet_notices{code="absent"}[5m]) > 0
+          and ignoring (code) (
+            max_over_time(barista_fleet_notices{code="absent", availability="always"}[5m])
+            or time() - max_over_time(barista_fleet_heard_seconds[5m]) > 90 * 3600
+            or count_over_time(max_over_time(barista_fleet_notices{code="absent"}[5m])[90h:1h]) >= 90
+          )
         for: 6h
         labels: { severity: warning }
         annotations:
-          summary: "Replica {{ $labels.member }} has not synced for 6 hours, according to {{ $labels.instance }}"
+          summary: "Replica {{ $labels.member }} stays absent, according to {{ $labels.instance }}"
           action: Start it, or check its network. If the machine will not return, run `barista retire`.
 
       - alert: BaristaSyncStalled
@@ -101,8 +131,10 @@ groups:
           action: Run `barista status` on this replica. Its notice has the error of the last pull.
 
       - alert: BaristaPeerLags
-        expr: barista_peer_lag_seconds > 86400
-        for: 15m
+        expr: >-
+          barista_peer_lag_seconds > 4 * 86400
+          or barista_peer_lag_seconds > 86400 and (barista_peer_up == 1 or barista_peer_up{availability="always"})
+        for: 1h
         labels: { severity: warning }
         annotations:
           summary: "Replica {{ $labels.peer }} lags {{ $value | humanizeDuration }} behind {{ $labels.instance }}"
@@ -272,6 +304,69 @@ groups:
         annotations:
           summary: "Automatic failover of group {{ $labels.group }} has been paused for 2 hours"
           action: Run `barista postgres resume` when the maintenance is finished.
+
+      - alert: BaristaHubDatabaseDown
+        expr: barista_hub_engine_up == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The hub's database does not accept writes from {{ $labels.instance }}"
+          action: Read the worker's log for the cause. The sites keep working, and send their changes afterwards.
+
+      # A site that has never connected counts from its registration. The ranges outlast a scrape that lacks the sites.
+      - alert: BaristaHubSiteSilent
+        expr: |-
+          time() - (
+            max_over_time(barista_hub_site_contact_seconds[5m]) != 0
+            or max_over_time(barista_hub_site_registered_seconds[5m])
+          ) > 4 * 86400
+          unless max_over_time(barista_hub_site_revoked[5m]) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "Site {{ $labels.site }} has not reached the hub for {{ $value | humanizeDuration }}"
+          action: Run `barista hub status`, which says if the site is refused, and `barista status` at the site. If it has closed, run `barista hub revoke`.
+
+      # The wait lets a site catch up after a long weekend.
+      - alert: BaristaHubSiteBehind
+        expr: |-
+          time() - (
+            max_over_time(barista_hub_site_caught_up_seconds[5m]) != 0
+            or max_over_time(barista_hub_site_registered_seconds[5m])
+          ) > 4 * 86400
+          and time() - max_over_time(barista_hub_site_contact_seconds[5m]) < 86400
+          and max_over_time(barista_hub_site_contact_seconds[5m]) != 0
+          unless max_over_time(barista_hub_site_revoked[5m]) == 1
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: "Site {{ $labels.site }} reaches the hub, but has not caught up for {{ $value | humanizeDuration }}"
+          action: Run `barista hub status`. Check the site's link, and its absent replicas that have a backlog.
+
+      - alert: BaristaHubRowsRejected
+        expr: >-
+          max_over_time(barista_hub_site_rejected_rows[5m]) > 0
+          unless max_over_time(barista_hub_site_revoked[5m]) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} rows of site {{ $labels.site }} are set aside, and missing from queries"
+          action: The view `rejected` has the reasons. Correct the values or the database, and run `barista hub retry`.
+
+      # A site that is switched off cannot withdraw the problem of its last report.
+      - alert: BaristaHubSiteProblem
+        expr: |-
+          max_over_time(barista_hub_site_problem[5m]) == 1
+          and (
+            time() - max_over_time(barista_hub_site_contact_seconds[5m]) < 600
+            or max_over_time(barista_hub_site_contact_seconds[5m]) == 0
+          )
+          unless max_over_time(barista_hub_site_rejected_rows[5m]) > 0
+          unless max_over_time(barista_hub_site_revoked[5m]) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Site {{ $labels.site }} has a problem"
+          action: Run `barista hub status`, which prints the problem with its advice.
 
       - alert: BaristaCertificateEnds
         expr: barista_certificates_end_seconds - time() < 14 * 86400

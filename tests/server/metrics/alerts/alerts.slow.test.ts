@@ -85,10 +85,21 @@ function fires(
 function replaysOf(fault: Fault, recording: Recording, other: Scrape, stepMinutes: number): Replay[] {
   const alerts = Object.entries(fault.alerts).map(([alert, where]) => [alert, where === 'it' ? recording.it : where]);
   const inSteps = (minutes: number): number => Math.ceil(minutes / stepMinutes) * stepMinutes;
-  const dueOf = (alert: string): number => inSteps(pendingMinutes(alert) + MARGIN_MINUTES);
+  const dueOf = (alert: string): number =>
+    inSteps(Math.max(pendingMinutes(alert), fault.toleratedMinutes ?? 0) + MARGIN_MINUTES);
   const minutes = Math.max(...alerts.map(([alert]) => dueOf(alert)));
-  const healthy: Phase = { scrape: recording.healthy, minutes: fault.healthyMinutes ?? minutes, ages: true };
-  const faulty: Phase = { scrape: recording.faulty, minutes: minutes + 1, repeats: fault.repeats, ages: true };
+  const healthy: Phase = {
+    scrape: recording.healthy,
+    minutes: fault.healthyMinutes ?? Math.min(minutes, 420),
+    ages: true,
+  };
+  const faulty: Phase = {
+    scrape: recording.faulty,
+    minutes: minutes + 1,
+    repeats: fault.repeats,
+    ages: true,
+    stalls: fault.stalls,
+  };
   const replayOf = (name: string, layout: Layout, before: readonly Phase[]): Replay => {
     const from = before.length === 0 ? 0 : healthy.minutes;
     const checks = alerts.flatMap(([alertname, where]) => [
@@ -137,7 +148,11 @@ describe.runIf(HAS_PROMTOOL).concurrent('the alerts', () => {
   for (const fault of FAULTS.filter((one) => isLong || !one.isLong)) {
     test.runIf(!fault.needsPostgres || MISSING === null)(`fire when ${fault.name}`, async () => {
       const recording = await watching((cluster) => fault.record(cluster));
-      const longest = Math.max(fault.healthyMinutes ?? 0, ...Object.keys(fault.alerts).map(pendingMinutes));
+      const longest = Math.max(
+        fault.healthyMinutes ?? 0,
+        fault.toleratedMinutes ?? 0,
+        ...Object.keys(fault.alerts).map(pendingMinutes),
+      );
       const stepMinutes = longest >= 60 ? 30 : 1;
       await replay(
         Object.keys(fault.alerts),
@@ -170,7 +185,7 @@ describe.runIf(HAS_PROMTOOL).concurrent('the alerts', () => {
     await replayBeside([alertname], phases, checks, 30);
   });
 
-  test('name a till that is not scraped, for any notice, and although a scrape misses the fleet now and then', async () => {
+  test('name a till that is always on and not scraped, for any notice, and although a scrape misses the fleet now and then', async () => {
     const [ending, off] = await watching(async (cluster) => {
       await cluster.run('certs', 'init', 'certs', '--replicas', 'depot');
       await cluster.run('certs', 'add', 'certs', 'replica', 'till', '--days', '5');
@@ -201,7 +216,8 @@ describe.runIf(HAS_PROMTOOL).concurrent('the alerts', () => {
       value: 1,
     }));
 
-    const [[name, layout]] = Object.entries(LAYOUTS);
+    const [[name, plain]] = Object.entries(LAYOUTS);
+    const layout: Layout = (cluster, id) => ({ ...plain(cluster, id), availability: 'always' });
     const replayOf = (own: readonly Phase[], minute: number, expected: readonly string[]): Replay => {
       const checks = expected.map((code) => ({ minute, expr: firing({ member: 'till', code }), holds: true }));
       return { name, layout, clusters: { own }, checks };

@@ -8,11 +8,14 @@ import { promised } from '../../../../src/base/outcome.js';
 import { connect } from '../../../../src/client/library.js';
 import { VersionVector } from '../../../../src/kv/core/model/version-vector.js';
 import { openData } from '../../../../src/server/data.js';
+import { HUB_FAULTS } from './hub-faults.js';
+import { CONTACTS } from './promtool.js';
 import { type Scrape, valuesOf, type Watched } from './watched.js';
 
 const MIB = 2 ** 20;
 const HOUR_MS = 3_600_000;
 const PATIENT = { timeoutMs: 120_000 };
+const DAY_MINUTES = 24 * 60;
 const MEMBERS = ['a', 'b', 'c'];
 
 /** In place of a replica: an alert about the whole cluster or group. */
@@ -33,6 +36,10 @@ export interface Fault {
   readonly repeats?: true;
   /** The time before the fault, if it matters. */
   readonly healthyMinutes?: number;
+  /** The time for which the fault is tolerated, if that is longer than the pending time of its alerts. */
+  readonly toleratedMinutes?: number;
+  /** See `Phase.stalls`. */
+  readonly stalls?: readonly string[];
   readonly needsPostgres?: true;
   /** True if the fault takes over a minute of real time. */
   readonly isLong?: true;
@@ -175,6 +182,8 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'a member of the fleet has a full disk, and is then switched off',
     alerts: { BaristaMemberNotice: 'a', BaristaMemberAbsent: 'a' },
+    toleratedMinutes: 4 * DAY_MINUTES,
+    stalls: CONTACTS,
     async record(cluster) {
       await cluster.startPair();
       const healthy = await untilFleetIsWell(cluster, 2);
@@ -246,6 +255,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'a replica is killed, and stays away for 8 days',
     alerts: { BaristaDown: 'b', BaristaPeerUnreached: 'a', BaristaPeerLags: 'a', BaristaCompactionWaits: 'a' },
+    toleratedMinutes: 4 * DAY_MINUTES,
     async record(cluster) {
       await cluster.startPair();
       const healthy = await cluster.untilSynced();
@@ -391,6 +401,7 @@ export const FAULTS: readonly Fault[] = [
       return { faulty, healthy: await cluster.until((now) => ends(now) > ends(faulty)) };
     },
   },
+  ...HUB_FAULTS,
   {
     name: 'a web port admits anyone',
     alerts: { BaristaOpen: 'a' },

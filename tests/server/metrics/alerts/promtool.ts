@@ -22,6 +22,10 @@ export interface Phase {
   readonly repeats?: boolean;
   /** True if no further backup is made. Otherwise its age stays as scraped. */
   readonly ages?: boolean;
+  /** The metrics of last contacts that stand still. The other recent ones advance with the clock. */
+  readonly stalls?: readonly string[];
+  /** The metrics that grow by a minute each minute. */
+  readonly grows?: readonly string[];
 }
 
 type Labels = Sample['labels'];
@@ -55,7 +59,18 @@ export interface Replay {
 }
 
 /** promtool's clock starts at 0, so these are moved to it. */
-const UNIX_TIMES = ['process_start_time_seconds', 'barista_certificates_end_seconds'];
+const UNIX_TIMES = [
+  'process_start_time_seconds',
+  'barista_certificates_end_seconds',
+  'barista_hub_site_registered_seconds',
+];
+
+/** The Unix times of last contacts; 0 for never. */
+export const CONTACTS = [
+  'barista_fleet_heard_seconds',
+  'barista_hub_site_contact_seconds',
+  'barista_hub_site_caught_up_seconds',
+];
 
 export function selector(name: string, labels: Labels): string {
   const pairs = Object.entries(labels).map(([key, value]) => `${key}=${JSON.stringify(value)}`);
@@ -100,17 +115,20 @@ function seriesOf(
   return [...new Set(all.flatMap((samples) => [...samples.keys()]))].map((series) => {
     const moved = new Map<number, number>();
     let minute = 0;
-    const values = phases.map(({ scrape, minutes, repeats, ages }, at) => {
+    const values = phases.map(({ scrape, minutes, repeats, ages, stalls, grows }, at) => {
       const [sample, before, from] = [all[at].get(series), all[at - 1]?.get(series), minute];
       minute += minutes;
       if (sample === undefined) return `stale${' _'.repeat(minutes - 1)}`;
       const { name, value } = sample;
       if (value === Number.POSITIVE_INFINITY) return Array(minutes).fill('+Inf').join(' ');
+      if (CONTACTS.includes(name) && value !== 0) {
+        return `${from * 60 + 1}+${stalls?.includes(name) ? 0 : 60}x${minutes - 1}`;
+      }
       if (UNIX_TIMES.includes(name) && !moved.has(value))
         moved.set(value, Math.round(value - scrape.unixSeconds) + from * 60);
       let step = 0;
       if (repeats && /_(?:total|bucket)$/.test(name)) step = value - (before?.value ?? 0);
-      if (ages && name === 'barista_backup_age_seconds') step = 60;
+      if ((ages && name === 'barista_backup_age_seconds') || grows?.includes(name)) step = 60;
       return `${moved.get(value) ?? value}+${step}x${minutes - 1}`;
     });
     return { series, values: values.join(' ') };

@@ -64,9 +64,10 @@ export class Watched {
     this.servers.set(id, { child, ...JSON.parse(line) });
   }
 
-  /** Starts a worker of a hub whose database is down. */
-  async startWorker(id: string, words: readonly string[]): Promise<void> {
-    const own = ['--port', '0', '--metrics-port', '0', '--engine', `postgres://hub@127.0.0.1:${await freePort()}/hub`];
+  /** Starts a worker of a hub. Without `url`, its database is down. */
+  async startWorker(id: string, words: readonly string[], url?: string): Promise<void> {
+    const engine = url ?? `postgres://hub@127.0.0.1:${await freePort()}/hub`;
+    const own = ['--port', '0', '--metrics-port', '0', '--engine', engine];
     const child = execa(process.execPath, [CLI, 'hub', 'serve', ...own, ...words], { reject: false, cwd: this.folder });
     this.servers.set(id, { child });
     const signal = AbortSignal.timeout(PATIENCE_MS);

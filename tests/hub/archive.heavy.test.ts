@@ -3,7 +3,7 @@ import { MISSING } from '../group/postgres/installed.js';
 import { runArchiveStories } from './archive-stories.js';
 import { Chain } from './chain.js';
 import { dropAt } from './drop-stories.js';
-import { SALES_QUERY } from './head-office.js';
+import { salesQuery } from './head-office.js';
 import { serverForAll, sql } from './postgres-server.js';
 
 describe.skipIf(MISSING !== null)('the archive in PostgreSQL', { timeout: 300_000 }, () => {
@@ -18,7 +18,7 @@ describe.skipIf(MISSING !== null)('the archive in PostgreSQL', { timeout: 300_00
       await (value === null ? dropAt(till, '--before', 'sale/2') : till.session.put('sale/1', value));
       await chain.untilSent(till);
     }
-    expect((await sql(chain.url, SALES_QUERY)).map(({ cents }) => cents)).toEqual([2, 5]);
+    expect((await sql(chain.url, salesQuery())).map(({ cents }) => cents)).toEqual([2, 5]);
   });
 
   test('a prefix matches only at the beginning of a key', async () => {

@@ -140,7 +140,7 @@ export function runDropStories(office: HeadOffice): void {
 
     await restore();
     await chain.untilHubHas('shop', {});
-    expect(await office.takings(url)).toBe(340);
+    expect((await office.archive(url)).filter((it) => it.endsWith('deleted true'))).toHaveLength(42);
     expect(await office.dump(url)).not.toContain('personal');
   });
 

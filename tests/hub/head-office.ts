@@ -3,9 +3,10 @@ import { sql } from './postgres-server.js';
 
 /* What head office does with the hub's database, as docs/operate/hub-queries.md describes it. */
 
-export const MANUAL = pageOf('operate/hub-queries.md');
+/** It is read on demand, because the planted bugs run in a copy of the tree without the manual. */
+export const manual = (): string => pageOf('operate/hub-queries.md');
 
-export const SALES_QUERY = /## The archive.*?```sql\n(.*?);\n```/s.exec(MANUAL)[1];
+export const salesQuery = (): string => /## The archive.*?```sql\n(.*?);\n```/s.exec(manual())[1];
 
 type Table = 'values' | 'states' | 'archive';
 
@@ -34,13 +35,13 @@ export const deletesAmong = (changes): string[] =>
 export function onPostgres(create: HeadOffice['create']): HeadOffice {
   return {
     create,
-    takings: async (url) => (await sql(url, SALES_QUERY)).reduce((sum, { cents }) => sum + cents, 0),
+    takings: async (url) => (await sql(url, salesQuery())).reduce((sum, { cents }) => sum + cents, 0),
     archive: async (url) =>
       (await sql(url, 'table hub.archive'))
         .map(({ key, reason, is_dropped }) => `${key} ${reason} ${is_dropped}`)
         .sort(),
     watchDeletes: async (url) => {
-      const [first, second] = /## Changes in PostgreSQL.*?```sql\n(.*?)```/s.exec(MANUAL)[1].split('\n');
+      const [first, second] = /## Changes in PostgreSQL.*?```sql\n(.*?)```/s.exec(manual())[1].split('\n');
       const [{ next_change, now }] = await sql(url, first);
       return async () => {
         const rows = await sql(url, second, [next_change, now]);
@@ -53,7 +54,7 @@ export function onPostgres(create: HeadOffice['create']): HeadOffice {
       sql(
         url,
         table === 'states'
-          ? /`(delete from hub\.states .*?)NUMBER`/.exec(MANUAL)[1] + 2 ** 40
+          ? /`(delete from hub\.states .*?)NUMBER`/.exec(manual())[1] + 2 ** 40
           : `delete from hub.${table} where key like 'sale/%'`,
       ),
     backUp: async (chain) => {

@@ -1,4 +1,4 @@
-import { deletesAmong, type HeadOffice, MANUAL } from './head-office.js';
+import { deletesAmong, type HeadOffice, manual } from './head-office.js';
 import { inMongo } from './mongo-cluster.js';
 
 export function onMongo(create: HeadOffice['create']): HeadOffice {
@@ -19,7 +19,7 @@ export function onMongo(create: HeadOffice['create']): HeadOffice {
     archive: async (url) =>
       (await all(url, 'archive')).map(({ key, reason, isDropped }) => `${key} ${reason} ${isDropped ?? null}`).sort(),
     watchDeletes: async (url) => {
-      const changesSince = new Function(`return ${/```js\n(.*?)```/s.exec(MANUAL)[1]}`)();
+      const changesSince = new Function(`return ${/```js\n(.*?)```/s.exec(manual())[1]}`)();
       const { token } = await inMongo(url, (db) => changesSince(db));
       return async () => deletesAmong((await inMongo(url, (db) => changesSince(db, token))).changes);
     },

@@ -41,3 +41,8 @@ export function changesField(patch: Fields | undefined, field: Field): boolean {
 export function pointerOf(path: readonly string[]): string {
   return path.map((name) => `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`).join('');
 }
+
+/** The paths of the objects that contain a field, outermost first. The first is empty. */
+export function pathsAbove(path: readonly string[]): readonly (readonly string[])[] {
+  return path.map((_, length) => path.slice(0, length));
+}

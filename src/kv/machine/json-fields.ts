@@ -32,6 +32,8 @@ export function withFieldsOf(
   const below = pointers.filter((it) => it.startsWith(`${here}/`));
   if (pointers.includes(here)) return source;
   if (below.length === 0) return target;
+  // A few members of a removed object would be a fragment.
+  if (!isObjectText(target) && isObjectText(source)) return source;
 
   const own = membersIn(target);
   const other = membersIn(source);
@@ -56,6 +58,16 @@ export function patchBetween(from: string | undefined, to: string): string | und
   return objectOf(members) ?? '{}';
 }
 
+/** The patch that gives the fields at these paths the values that they have in a document. */
+export function valuesAt(json: string | undefined, paths: readonly (readonly string[])[]): string {
+  if (!isObjectText(json) || paths.some((path) => path.length === 0)) return json ?? 'null';
+  const members = valuesOf(json);
+  const below = (name: string): readonly string[][] =>
+    paths.flatMap(([first, ...rest]) => (first === name ? [rest] : []));
+  const names = new Set(paths.map(([first]) => first as string));
+  return objectOf([...names].map((name) => [name, valuesAt(members.get(name), below(name))])) ?? '{}';
+}
+
 /** A patch with the fields of both. Where they overlap, it has those of the `later` one. */
 export function joinedPatch(earlier: string | undefined, later: string): string {
   if (!isObjectText(earlier) || !isObjectText(later)) return later;
@@ -64,14 +76,14 @@ export function joinedPatch(earlier: string | undefined, later: string): string 
   return objectOf([...members]) ?? '{}';
 }
 
-type Member = readonly [name: string, json: string | undefined];
+export type Member = readonly [name: string, json: string | undefined];
 
-function membersIn(json: string | undefined): ReadonlyMap<string, string> {
+export function membersIn(json: string | undefined): ReadonlyMap<string, string> {
   return isObjectText(json) ? valuesOf(json) : new Map();
 }
 
 /** Omits the members without a value. Undefined if none is left. */
-function objectOf(members: readonly Member[]): string | undefined {
+export function objectOf(members: readonly Member[]): string | undefined {
   const texts = members.flatMap(([name, json]) => (json === undefined ? [] : `${JSON.stringify(name)}:${json}`));
   return texts.length === 0 ? undefined : `{${texts.join(',')}}`;
 }

@@ -3,10 +3,14 @@ import type { KvOperation } from './kv-operation.js';
 
 /* The operations that affect conflicts: patches, which conflict per field, and dismissals. */
 
-const PATCH_PROCEDURES: ReadonlySet<string> = new Set(['json-merge-patch@1', 'json-merge-patch-existing@1']);
+/** The procedures of patches. The second leaves an absent key absent. */
+export const PATCH_CREATING = 'json-merge-patch@1';
+export const PATCH_EXISTING = 'json-merge-patch-existing@1';
 
 export function isPatch(operation: KvOperation): boolean {
-  return operation.kind === 'merge' && PATCH_PROCEDURES.has(operation.procedure);
+  return (
+    operation.kind === 'merge' && (operation.procedure === PATCH_CREATING || operation.procedure === PATCH_EXISTING)
+  );
 }
 
 /*

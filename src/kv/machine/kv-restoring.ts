@@ -1,7 +1,8 @@
 import { bytesOf } from '../../base/byte-codec.js';
 import { TTL_MS_MAX } from '../../base/limits.js';
 import { objectIn, patchBetween, patchWith, withFieldsOf } from './json-fields.js';
-import { isPatch } from './kv-conflicts.js';
+import { completed } from './json-forms.js';
+import { isPatch, PATCH_EXISTING } from './kv-conflicts.js';
 import { differencesOf } from './kv-edits.js';
 import { fieldsIn } from './kv-fields.js';
 import type { KvOperation } from './kv-operation.js';
@@ -48,13 +49,16 @@ export function onlyLost(
   const own = objectIn(operation.value);
   const document = objectIn(current);
   if (own === undefined || document === undefined) return null;
-  if (operation.kind === 'merge')
-    return { ...operation, value: bytesOf(patchWith((it) => fields.includes(it), own) ?? '{}') };
+  if (operation.kind === 'merge') {
+    const lost = patchWith((it) => fields.includes(it), own) ?? '{}';
+    // A delete may yet turn out to precede the write, and these fields must not create the record then.
+    return { ...operation, procedure: PATCH_EXISTING, value: bytesOf(completed(lost, { edited: own }, document)) };
+  }
 
   // If the put itself changes nothing else, it also brings back its time to live and its formatting.
   const wanted = withFieldsOf(document, own, fields) ?? '{}';
   if (differencesOf(fieldsIn(bytesOf(wanted)), fieldsIn(operation.value)).length === 0) return operation;
   const patch = patchBetween(document, wanted);
   if (patch === undefined) return { ...operation, value: bytesOf(wanted) };
-  return { kind: 'merge', procedure: 'json-merge-patch-existing@1', value: bytesOf(patch), expects: null };
+  return { kind: 'merge', procedure: PATCH_EXISTING, value: bytesOf(patch), expects: null };
 }

@@ -4,7 +4,15 @@ import type { AttachmentReference } from '../attachments/reference.js';
 import type { BaristaError } from '../base/errors.js';
 import type { Queryable } from '../client/query/api.js';
 import type { BatchPart, Operation } from '../client/session/calls.js';
-import type { CollectionParts, CounterParts, FieldsOf, PatchOf, SetParts } from '../client/session/collection.js';
+import type {
+  CollectionParts,
+  CounterParts,
+  FieldsOf,
+  PatchOf,
+  SaveOptions,
+  SavePart,
+  SetParts,
+} from '../client/session/collection.js';
 import type { AnyProcedure } from '../client/session/procedures.js';
 import type { LocalStore, StoreMergeOptions } from '../client/session/store.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
@@ -62,6 +70,8 @@ export interface Device extends LocalStore {
   attachments(prefix: string): DeviceAttachments;
   /** Writes 1 to 128 keys atomically. Collections build the parts: `orders.part.put('7', order)`. */
   batch(parts: readonly BatchPart<string>[]): Promise<DeviceWrite>;
+  /** Resolves to null, and writes nothing, if all writes are saves of unchanged forms. */
+  batch(parts: readonly (BatchPart<string> | SavePart)[]): Promise<DeviceWrite | null>;
   /** Adds a prefix. It is downloaded in the background. */
   follow(prefix: string): Promise<void>;
   /** Removes a prefix, and deletes its keys from the device. Pending writes are still sent. */
@@ -155,7 +165,7 @@ export interface Problem {
   readonly wonBy: string | null;
   /** If JSON objects compete, the edits that are not in effect, as JSON Pointers such as `/address/city`. Absent for a key that is not followed. */
   readonly fields?: readonly string[];
-  /** Writes the lost `fields` again, or else the whole write with its condition, and dismisses the problem. */
+  /** Writes the lost `fields` again, or else the whole write with its condition, and dismisses the problem. A removed record or object returns whole, or stays removed with a problem. */
   retry(): Promise<DeviceWrite>;
   /** Removes the problem. A conflict is dismissed at the servers too. */
   dismiss(): Promise<void>;
@@ -237,6 +247,17 @@ export interface DeviceCollection<V, Absent = undefined, Input = never> extends 
   ): Promise<DeviceWrite>;
   /** Updates the given fields of a JSON value, and removes those set to null. */
   merge(key: string, patch: PatchOf<V, Input>, options?: DeviceMergeOptions<V>): Promise<DeviceWrite>;
+  /**
+   * Saves a form of a JSON object: writes only the fields in which `edited` differs from the value that the form `opened`
+   * with, so a change of another field stays. A deleted record stays deleted, and the write is then a problem. For a new
+   * record, `opened` is undefined. Resolves to null if there is nothing to write.
+   */
+  save(
+    key: string,
+    opened: V | Input | undefined,
+    edited: V | Input,
+    options?: SaveOptions<V>,
+  ): Promise<DeviceWrite | null>;
   /** Asks a server for up to 1,000 conflicts of the collection, or of its keys that start with `prefix`, whoever lost them. It needs the network. */
   conflicts(options?: DeviceReadOptions & { readonly prefix?: string }): Promise<readonly DeviceConflict<V>[]>;
 }

@@ -3,7 +3,13 @@ import { type Done, promised } from '../base/outcome.js';
 import { isReservedKey } from '../base/reserved-keys.js';
 import type { Cancel } from '../base/time.js';
 import { onAbort } from '../client/on-abort.js';
-import { checkedMs, checkOptions, type OptionNames, PATCH_VALIDATORS } from '../client/session/arguments.js';
+import {
+  checkedMs,
+  checkOptions,
+  type OptionNames,
+  PATCH_VALIDATORS,
+  SAVED_FORMS,
+} from '../client/session/arguments.js';
 import { checkPatched } from '../client/session/patch-check.js';
 import type { BatchPart } from '../kv/core/messages/messages.js';
 import type { KvOperation } from '../kv/machine/kv-operation.js';
@@ -12,8 +18,9 @@ import type { DeviceCore, PartCheck, Parts, WriteNotes } from './core/device-cor
 import { isRefused, settledOf } from './core/meta.js';
 import { isDismissal } from './core/problem-list.js';
 import type { View } from './core/view.js';
+import { DraftOutcome } from './draft-outcome.js';
 import { PROBLEMS_MAX } from './protocol/limits.js';
-import type { Answers, Request } from './protocol/messages.js';
+import type { Answers, Request, WireOperation } from './protocol/messages.js';
 import { fromWireError, toWire } from './protocol/values.js';
 import { queriesOf } from './query-source.js';
 
@@ -117,19 +124,27 @@ export function writeParts(
   core: DeviceCore,
   parts: readonly BatchPart<KvOperation>[],
   notes?: WriteNotes,
-): Promise<DeviceWrite> {
+): Promise<OutboxWrite> {
   if (parts.some(({ key }) => isReservedKey(key))) throw new BaristaError('ERR_INVALID_KEY', 'the key is reserved');
-  return writeWire(
-    core,
-    parts.map(({ key, operation }) => [key, toWire(operation)]),
-    notes,
-    (view, at, number) => {
-      const { key, operation } = parts[at] as BatchPart<KvOperation>;
-      const codec = PATCH_VALIDATORS.get(operation);
-      if (codec)
-        checkPatched(codec, { key, operation }, view.valueBefore(key, number + 1), () => view.valueBefore(key, number));
-    },
-  );
+  const saves = parts.map(({ operation }) => SAVED_FORMS.get(operation));
+  const wires = parts.map(({ key, operation }, at): Parts[number] => {
+    const form = saves[at]?.form;
+    return [
+      key,
+      form ? ({ form, context: { mayCreate: true }, ...toWire(operation) } as WireOperation) : toWire(operation),
+    ];
+  });
+  return writeWire(core, wires, { opened: saves.map((it) => it?.opened), ...notes }, checkOf(parts));
+}
+
+/** The check that each patch with a validator leaves a valid value. */
+export function checkOf(parts: readonly BatchPart<KvOperation>[]): PartCheck {
+  return (view, at, number) => {
+    const { key, operation } = parts[at] as BatchPart<KvOperation>;
+    const codec = PATCH_VALIDATORS.get(operation);
+    if (codec)
+      checkPatched(codec, { key, operation }, view.valueBefore(key, number + 1), () => view.valueBefore(key, number));
+  };
 }
 
 /**
@@ -141,7 +156,7 @@ export async function writeWire(
   parts: Parts,
   notes: WriteNotes = {},
   check?: PartCheck,
-): Promise<DeviceWrite> {
+): Promise<OutboxWrite> {
   const id = notes.settles;
   if (id === undefined && core.problems.size >= PROBLEMS_MAX && !isDismissal(parts)) {
     const advice = 'Retry or dismiss the entries of device.problems.';
@@ -173,6 +188,11 @@ class OutboxWrite implements DeviceWrite {
     this.#core = core;
     this.#number = number;
     this.#store = core.meta.store;
+  }
+
+  /** For a draft. */
+  outcome(): DraftOutcome {
+    return new DraftOutcome(this.#core, this.#key, this.#number);
   }
 
   async accepted(options: WaitOptions = {}): Promise<void> {

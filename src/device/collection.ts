@@ -1,3 +1,4 @@
+import { bytesOf } from '../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
 import { keyRangeOf } from '../client/query/order.js';
 import { QueryableCollection } from '../client/query/queryable.js';
@@ -14,7 +15,8 @@ import {
   withValidator,
 } from '../client/session/arguments.js';
 import type { BatchPart } from '../client/session/calls.js';
-import type { CollectionParts, CounterParts, FieldsOf, SetParts } from '../client/session/collection.js';
+import type { CollectionParts, CounterParts, FieldsOf, SaveOptions, SetParts } from '../client/session/collection.js';
+import { checkPatched } from '../client/session/patch-check.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
 import type {
   DeviceCollection,
@@ -29,12 +31,15 @@ import type {
   DeviceSets,
   DeviceWrite,
 } from './api.js';
-import { ask, readView, WAIT_OPTIONS, writeParts } from './calls.js';
+import { ask, checkOf, readView, WAIT_OPTIONS, writeParts, writeWire } from './calls.js';
 import type { DeviceCore } from './core/device-core.js';
+import { contextsIn } from './core/patch-context.js';
 import type { Shown } from './core/view.js';
-import { dismissConflict, repeating, restoring } from './problems.js';
+import type { DraftOutcome } from './draft-outcome.js';
+import { dismissConflict, settling } from './problems.js';
 import { fromWire } from './protocol/values.js';
 import { queriesOf } from './query-source.js';
+import { repeating, restoring } from './repeating.js';
 
 const GET_OPTIONS: OptionNames<DeviceGetOptions> = { partial: true, ...WAIT_OPTIONS };
 const READ_OPTIONS: OptionNames<DeviceReadOptions> = { onInvalid: true, ...GET_OPTIONS };
@@ -117,12 +122,18 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
     return this.write(() => this.part.merge(key, value, procedure as string | undefined, options));
   }
 
-  /** For `useField`: puts a text or number, or patches it into one `field` of an existing value, as a draft (drafts.ts). */
-  async writeDraft(key: string, value: V, field?: string): Promise<DeviceWrite> {
+  async save(key: string, opened: V | undefined, edited: V, options?: SaveOptions<V>): Promise<DeviceWrite | null> {
+    const { patch } = this.part.save(key, opened, edited, options);
+    return patch === null ? null : this.write(() => patch);
+  }
+
+  /** For `useField`: puts a text or number, or patches it into one `field` of a value, as a draft (drafts.ts). */
+  async writeDraft(key: string, value: V, field?: string, create = false): Promise<DraftOutcome> {
     const patch = { [field ?? '']: value } as FieldsOf<V>;
-    const part =
-      field === undefined ? this.part.put(key, value) : this.part.merge(key, patch, undefined, { create: false });
-    return writeParts(this.#core, [encodePart(utf8, part)], { draft: `${field}/` });
+    const part = field === undefined ? this.part.put(key, value) : this.part.merge(key, patch, undefined, { create });
+    // A draft that creates its record can only be replaced by another that does.
+    const draft = `${field}/${create && field !== undefined ? '+' : ''}`;
+    return (await writeParts(this.#core, [encodePart(utf8, part)], { draft })).outcome();
   }
 
   async conflicts(
@@ -137,10 +148,15 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
       const dismiss = (): Promise<DeviceWrite> => dismissConflict(core, key, stamp, { fields });
       const restore = async (): Promise<DeviceWrite> => {
         if (rule === 'late') throw new BaristaError('ERR_OPTION', 'the write arrived late, and is in effect already');
-        const { operation: again, sawUpTo } = await repeating(core, key, restoring(operation), { fields, wonAt });
-        const part = { key, operation: withValidator(this.#codec, again) };
-        const write = await writeParts(core, [part], { settles: `${stamp} ${key}`, sawUpTo });
-        await dismiss();
+        const own = contextsIn(core.outbox)(key, restoring(operation));
+        const { operation: again, sawUpTo, fragment } = await repeating(core, key, own, { fields, wonAt });
+        const part = { key, operation: withValidator(this.#codec, fromWire(again)) };
+        const isPartial = fragment !== undefined;
+        // A schema can say which member the object would lack.
+        if (isPartial) checkPatched(this.#codec, part, bytesOf(fragment), () => undefined);
+        const settles = isPartial ? undefined : settling(`${stamp} ${key}`, fields);
+        const write = await writeWire(core, [[key, again]], { settles, sawUpTo }, checkOf([part]));
+        if (!isPartial) await dismiss();
         return write;
       };
       const decoded = decodeOperation(this.#codec, key, fromWire(operation));

@@ -14,7 +14,9 @@ import {
   utf8,
 } from '../client/session/arguments.js';
 import type { BatchPart } from '../client/session/calls.js';
+import type { SavePart } from '../client/session/collection.js';
 import { SessionCounterParts, SessionParts, SessionSetParts } from '../client/session/collection-parts.js';
+import { areUnchanged, withPatches } from '../client/session/saving.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
 import { checkOnDevice } from '../kv/machine/kv-batch.js';
 import type {
@@ -163,9 +165,12 @@ export class OpenDevice implements Device {
     this.#attachments = await start(() => this.#announceSoon());
   }
 
-  async batch(parts: readonly BatchPart<string>[]): Promise<DeviceWrite> {
+  batch(parts: readonly BatchPart<string>[]): Promise<DeviceWrite>;
+  batch(parts: readonly (BatchPart<string> | SavePart)[]): Promise<DeviceWrite | null>;
+  async batch(parts: readonly (BatchPart<string> | SavePart)[]): Promise<DeviceWrite | null> {
     if (Array.isArray(parts) && parts.some((part) => part?.kind === 'check')) throw checkOnDevice();
-    return writeParts(this.core, encodeParts(utf8, parts));
+    if (areUnchanged(parts)) return null;
+    return writeParts(this.core, encodeParts(utf8, withPatches<BatchPart<string>>(parts)));
   }
 
   async follow(prefix: string): Promise<void> {

@@ -12,8 +12,11 @@ export type {
   ChangeOf,
   CollectionParts,
   CounterParts,
+  FieldName,
   FieldsOf,
   PatchOf,
+  SaveOptions,
+  SavePart,
   SetParts,
 } from '../client/session/collection.js';
 export { type JsonOptions, type JsonValue, json } from '../client/session/json-codec.js';

@@ -1,47 +1,24 @@
 import { textOf } from '../base/byte-codec.js';
 import { BaristaError } from '../base/errors.js';
+import { hashText } from '../base/hash.js';
 import { promised } from '../base/outcome.js';
 import { decodeOperation } from '../client/session/arguments.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
-import { joinedPatch, objectIn } from '../kv/machine/json-fields.js';
-import { dismissal, isPatch } from '../kv/machine/kv-conflicts.js';
-import type { KvOperation } from '../kv/machine/kv-operation.js';
-import { isWholeValue, onlyLost } from '../kv/machine/kv-restoring.js';
+import { joinedPatch } from '../kv/machine/json-fields.js';
+import { dismissal, PATCH_CREATING } from '../kv/machine/kv-conflicts.js';
 import type { DeviceWrite, Problem } from './api.js';
-import { readView, writeWire } from './calls.js';
+import { writeWire } from './calls.js';
 import type { DeviceCore } from './core/device-core.js';
+import { isPlainPatch, type WirePatch } from './core/patch-context.js';
 import type { StoredProblem } from './core/problem-list.js';
-import type { WireOperation } from './protocol/messages.js';
 import { fromWire, fromWireError, toWire } from './protocol/values.js';
+import { type Loss, repeating, restoring } from './repeating.js';
 
 const TEXT_OR_BYTES = { name: 'text', decode: (bytes) => textOf(bytes) ?? bytes } as ValueCodec<string | Uint8Array>;
 
-/** The operation that restores a losing one, as `restore` of a session chooses it. */
-export function restoring(operation: WireOperation): WireOperation {
-  if (operation.kind === 'put' || operation.kind === 'putIfAbsent') return { ...operation, kind: 'put' };
-  if (operation.kind !== 'merge') return operation;
-  const { value, procedure } = operation;
-  if (isPatch(fromWire(operation))) return { kind: 'merge', value, procedure };
-  return isWholeValue(procedure, operation.expects !== undefined) ? { kind: 'put', value } : operation;
-}
-
-/** A write that lost, as the application was shown it. */
-type Loss = Pick<StoredProblem, 'fields' | 'wonAt'>;
-
-/**
- * The operation that makes a losing one again, and changes only the fields that lost. If it must be written whole, it
- * counts as having seen the winner and no later write. The later edits that it undoes are then listed.
- */
-export async function repeating(
-  core: DeviceCore,
-  key: string,
-  wire: WireOperation,
-  { fields, wonAt }: Loss,
-): Promise<{ readonly operation: KvOperation; readonly sawUpTo?: number | undefined }> {
-  const whole = fromWire(wire);
-  const [shown] = fields === undefined ? [] : await readView(core, {}, (view) => view.getMany([key], true));
-  const operation = onlyLost(whole, fields, shown?.value);
-  return operation ? { operation } : { operation: whole, sawUpTo: wonAt };
+/** The name under which a loss is written again only once. One that returns with other `fields` is a new loss. */
+export function settling(id: string, fields: Loss['fields']): string {
+  return fields === undefined ? id : `${id} ${hashText([...fields].sort().join())}`;
 }
 
 /** Dismisses a conflict at the servers, and removes it from the device's problems. */
@@ -134,20 +111,12 @@ export class Problems {
   }
 }
 
-/** Patches of one key share a cause if they have lost to one write, or were made on one state and lack the permission. */
-function causeOf({ id, parts, message, wonAt, after }: StoredProblem): string {
+/** Patches of one key share a cause if they have lost to one write, found no record, or were made on one state and lack the permission. */
+function causeOf({ id, parts, message, rule, wonAt, after }: StoredProblem): string {
   // A hook judges each write by itself, whereas a permission is for the whole key.
-  const time = message.includes('may not write') ? after : wonAt;
+  const time = message.includes('may not write') ? after : (wonAt ?? rule);
   const [first, second] = parts;
-  return time === undefined || second || !patchIn(first?.[1]) ? id : JSON.stringify([first?.[0], time, message]);
-}
-
-/** The JSON object of a patch without a condition; undefined for any other operation. */
-function patchIn(wire: WireOperation | undefined): string | undefined {
-  const operation = wire && fromWire(wire);
-  return operation?.kind === 'merge' && operation.expects === null && isPatch(operation)
-    ? objectIn(operation.value)
-    : undefined;
+  return time === undefined || second || !isPlainPatch(first?.[1]) ? id : JSON.stringify([first?.[0], time, message]);
 }
 
 /** The order in which the writes of one cause were made. */
@@ -160,20 +129,44 @@ function partsOf(members: readonly StoredProblem[]): StoredProblem['parts'] {
   const parts = members.flatMap((it) => it.parts);
   const [first] = parts;
   if (!members[1] || !first) return parts;
-  const texts = parts.map(([, it]) => patchIn(it) as string);
-  return [[first[0], { ...first[1], value: texts.reduce(joinedPatch) } as WireOperation]];
+  return [[first[0], parts.map(([, it]) => it as WirePatch).reduce(joined)]];
 }
 
-async function writeAgain(core: DeviceCore, stored: StoredProblem): Promise<DeviceWrite> {
-  const { id, parts, stamp, rule, fields } = stored;
-  const [part] = parts;
-  if (stamp === undefined || part === undefined) return writeWire(core, parts, { settles: id });
+function joined(earlier: WirePatch, later: WirePatch): WirePatch {
+  const value = joinedPatch(earlier.value, later.value);
+  const edited = later.form?.edited ?? (earlier.form && joinedPatch(earlier.form.edited, later.value));
+  const whole = [...new Set([earlier, later].flatMap(({ form }) => form?.whole ?? []))];
+  const mayCreate = [earlier, later].some((it) => it.context?.mayCreate || it.procedure === PATCH_CREATING);
+  const sizes = { ...earlier.context?.sizes, ...later.context?.sizes };
+  return { ...earlier, value, form: edited ? { edited, whole } : undefined, context: { mayCreate, sizes } };
+}
 
-  // A put-if-absent that has lost some fields had created its record.
-  const [key, wire] = part;
-  const hadApplied = wire.kind === 'putIfAbsent' && rule === 'overwritten' && fields !== undefined;
-  const { operation, sawUpTo } = await repeating(core, key, hadApplied ? restoring(wire) : wire, stored);
-  return writeWire(core, [[key, toWire(operation)]], { settles: id, sawUpTo });
+/** Writes the `parts` of a problem again. `last` is its latest member. */
+async function writeAgain(
+  core: DeviceCore,
+  parts: StoredProblem['parts'],
+  last: StoredProblem,
+  fields: Loss['fields'],
+): Promise<{ readonly write: DeviceWrite; readonly isPartial: boolean }> {
+  const again = await Promise.all(
+    parts.map(async ([key, wire]) => {
+      // A put-if-absent that has lost some fields had created its record.
+      const hadApplied = wire.kind === 'putIfAbsent' && last.rule === 'overwritten' && fields !== undefined;
+      return {
+        key,
+        ...(await repeating(core, key, hadApplied ? restoring(wire) : wire, { fields, wonAt: last.wonAt })),
+      };
+    }),
+  );
+  const isPartial = again.some(({ fragment }) => fragment !== undefined);
+  const operations = again.map(({ key, operation }) => [key, operation] as const);
+  const notes = isPartial ? {} : { settles: settling(last.id, fields), sawUpTo: again[0]?.sawUpTo };
+  // The parts of a batch apply together or not at all.
+  if (isPartial && parts.length > 1)
+    throw new BaristaError('ERR_GONE', 'the batch changes a part of an object that has been removed', {
+      advice: 'Write the whole object, and dismiss the problem.',
+    });
+  return { write: await writeWire(core, operations, notes), isPartial };
 }
 
 function problemOf(core: DeviceCore, members: readonly StoredProblem[]): Problem {
@@ -192,10 +185,14 @@ function problemOf(core: DeviceCore, members: readonly StoredProblem[]): Problem
     }
     // The write comes first, so that an interruption loses nothing. It keeps its condition, or a failed booking would
     // take the room from its guest.
-    const writes: DeviceWrite[] = [];
-    for (const member of open) writes.push(await writeAgain(core, member));
-    await dismiss();
-    return writes.at(-1) as DeviceWrite;
+    const { write, isPartial } = await writeAgain(
+      core,
+      partsOf(open),
+      open.at(-1) as StoredProblem,
+      fields || undefined,
+    );
+    if (!isPartial) await dismiss();
+    return write;
   };
   let retried: Promise<DeviceWrite> | null = null;
   return {

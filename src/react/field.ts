@@ -1,4 +1,4 @@
-import { useMemo, useState } from 'react';
+import { useEffect, useMemo, useState } from 'react';
 import type { BaristaError } from '../base/errors.js';
 import type { KeyOptions, Queryable } from '../client/query/api.js';
 import { identityOf, type Maybe, useKey } from './live.js';
@@ -8,7 +8,16 @@ export interface Writable<V> extends Queryable<V, unknown> {
   put(key: string, value: V): Promise<unknown>;
   merge(key: string, value: never, options: { readonly create: boolean }): Promise<unknown>;
   /** A device has it. It drops an unsent keystroke that the next one overwrites. */
-  writeDraft?(key: string, value: never, field?: string): Promise<unknown>;
+  writeDraft?(key: string, value: never, field?: string, create?: boolean): Promise<unknown>;
+}
+
+/** What `writeDraft` of a device resolves to. */
+interface Outcome {
+  /** Why a server has refused the draft; null if none has. */
+  readonly refusal: BaristaError | null;
+  /** True while the refusal is among the device's problems. */
+  readonly isListed: boolean;
+  subscribe(listener: () => void): () => void;
 }
 
 /** The declared properties of these types. An index signature, as in a loose schema, must not hide them. */
@@ -50,7 +59,7 @@ export interface Field {
     readonly onCompositionEnd: () => void;
   };
   readonly loading: boolean;
-  /** Why the text could not be read, or why the last edit was not stored. The field then keeps that edit. */
+  /** Why the text could not be read, or why the last edit was not stored or was refused. The field then keeps that edit. */
   readonly error: BaristaError | null;
 }
 
@@ -60,6 +69,10 @@ interface Binding {
   type?: string;
   isEditing?: boolean;
   isComposing?: boolean;
+  /** True if the record had other fields at the last edit that found one. */
+  hasOthers?: boolean;
+  /** True if an edit since the last blur has created the record. A server may refuse that one, and accept the next. */
+  isCreating?: boolean;
 }
 
 /** The user's last edit. It stays after it is stored, since the stored text may differ: a schema trims, and "1." is 1. */
@@ -70,7 +83,23 @@ interface Draft {
   /** True once the live query has delivered the write. */
   readonly isStored?: boolean;
   /** The stored text at that time. Any other text is a later write. */
-  readonly result?: string;
+  readonly result?: string | undefined;
+  readonly outcome?: Outcome | undefined;
+  /** Set once the live query has delivered the value without the refused write. */
+  readonly refusal?: BaristaError | null;
+  /** True while the field shows the stored text. A refusal brings the edit back. */
+  readonly isHidden?: boolean;
+}
+
+/** The draft after a render that has found the `stored` text. */
+function following(draft: Draft, stored: string): Draft | null {
+  const { binding, refusal, outcome, result } = draft;
+  // A rollback is not another user's write.
+  if (!draft.isStored || draft.isHidden || binding.isComposing || (outcome?.refusal && !refusal)) return draft;
+  const isReplaced = stored !== (result ?? stored);
+  if (refusal && !binding.isEditing && (isReplaced || !outcome?.isListed)) return null;
+  if (!refusal && (isReplaced || !binding.isEditing)) return { ...draft, isHidden: true };
+  return result === undefined ? { ...draft, result: stored } : draft;
 }
 
 /** Binds an input to a key, or to one property of its value. Each edit is written at once. */
@@ -99,20 +128,43 @@ export function useField(
   // biome-ignore lint/correctness/useExhaustiveDependencies: a draft belongs to these arguments
   const binding = useMemo((): Binding => ({}), [identityOf(collection), key, field]);
   const [last, setDraft] = useState<Draft | null>(null);
-  const draft = last?.binding === binding ? last : null;
+  const [, render] = useState<object>();
+  const edited = last?.binding === binding ? last : null;
+  const outcome = edited?.outcome;
+  const refusal = edited?.refusal ?? outcome?.refusal ?? null;
+  const draft = edited?.isHidden && refusal === null ? null : edited;
   const stored = field === undefined ? data : (data as Maybe<Record<string, unknown>>)?.[field];
   const storedText = String(stored ?? '');
   // A device shows a patch until it has refused it. The next keystrokes must not be dropped meanwhile.
   const readOnly = draft === null && (loading || error !== null || key == null);
-  if (draft?.isStored && error === null && !binding.isComposing) {
-    if (!binding.isEditing || storedText !== (draft.result ?? storedText)) setDraft(null);
-    else if (draft.result === undefined) setDraft({ ...draft, result: storedText });
-  }
+  const next = edited && error === null ? following(edited, storedText) : edited;
+  if (next !== edited) setDraft(next);
+
+  // Live queries have delivered a change once a later query has resolved.
+  const shown = (): Promise<unknown> | undefined =>
+    collection?.query({ limit: 0, partial: true }).catch(() => undefined);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: an outcome belongs to one collection
+  useEffect(() => {
+    let isNoted = false;
+    const check = async (): Promise<void> => {
+      if (!outcome?.refusal) return;
+      if (isNoted) return render({});
+      isNoted = true;
+      await shown();
+      const refused = { refusal: outcome.refusal, isHidden: false, result: undefined };
+      setDraft((current) => (current?.outcome === outcome ? { ...current, ...refused } : current));
+    };
+    void check();
+    return outcome?.subscribe(check);
+  }, [outcome]);
 
   const onChange: Field['props']['onChange'] = (event) => {
     if (readOnly || collection == null || key == null) return;
     const target = inputOf(event);
-    const edit = { binding, text: target.value };
+    if (field !== undefined && data != null) binding.hasOthers = Object.keys(data).some((name) => name !== field);
+    // If the record was refused, its text stays an edit of that record.
+    const isOrphan = refusal !== null && data === undefined && binding.hasOthers === true;
+    const edit = { binding, text: target.value, refusal: isOrphan ? refusal : null };
     const end = (more: Partial<Draft>): void =>
       setDraft((current) => (current === edit ? { ...edit, ...more } : current));
     // React restores the previous text, and moves the caret, unless the state changes within the event.
@@ -120,10 +172,11 @@ export function useField(
     binding.isEditing = true;
     if (stored != null) binding.type = typeof stored;
     // An edit must not recreate a part of a document that someone else has deleted.
-    const create = data === undefined && error === null;
+    const isOwnRecord = binding.isCreating === true && !binding.hasOthers;
+    const create = !isOrphan && error === null && (data === undefined || isOwnRecord);
+    binding.isCreating = create;
     const write = (value: unknown): Promise<unknown> => {
-      if (collection.writeDraft && (field === undefined || !create))
-        return collection.writeDraft(key, value as never, field);
+      if (collection.writeDraft) return collection.writeDraft(key, value as never, field, create);
       return field === undefined
         ? collection.put(key, value)
         : collection.merge(key, { [field]: value } as never, { create });
@@ -144,14 +197,14 @@ export function useField(
             if (known || !Number.isFinite(number) || thrown.code !== 'ERR_INVALID_VALUE') throw thrown;
             return write(number).catch(() => Promise.reject(thrown));
           });
-    // Live queries have delivered the write once a later query has resolved.
-    const shown = (): Promise<unknown> => collection.query({ limit: 0, partial: true }).catch(() => undefined);
-    written.then(shown).then(
-      () => end({ isStored: true }),
+    written.then(
+      async (result) => {
+        await shown();
+        end({ isStored: true, outcome: outcomeIn(result) });
+      },
       (thrown) => end({ error: thrown }),
     );
   };
-  const [, render] = useState<object>();
   const noting = (change: Binding) => (): void => {
     Object.assign(binding, change);
     // The render drops a draft that is no longer needed.
@@ -161,11 +214,16 @@ export function useField(
     value: draft?.text ?? storedText,
     readOnly,
     onChange,
-    onBlur: noting({ isEditing: false, isComposing: false }),
+    onBlur: noting({ isEditing: false, isComposing: false, isCreating: false }),
     onCompositionStart: noting({ isComposing: true }),
     onCompositionEnd: noting({ isComposing: false }),
   };
-  return { props, loading, error: draft?.error ?? error };
+  return { props, loading, error: draft?.error ?? refusal ?? error };
+}
+
+/** A session's write has no outcome, since it is accepted when it resolves. */
+function outcomeIn(result: unknown): Outcome | undefined {
+  return 'refusal' in Object(result) ? (result as Outcome) : undefined;
 }
 
 type Change = Parameters<Field['props']['onChange']>[0];

@@ -63,7 +63,7 @@ test('any other write is sent, and keeps the draft before it', async () => {
   ]);
 });
 
-test('a draft that only repeats the last one does not replace it', async () => {
+test('a draft that only repeats the last one is written in its place', async () => {
   const { ana, value } = await offline();
   await type(ana, 'note', 20);
   for (let at = 0; at < 20; at++) await docs(ana).writeDraft('k', 'x'.repeat(20), 'note');

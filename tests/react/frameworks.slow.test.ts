@@ -15,13 +15,17 @@ const blockOf = (start) => GUIDE.split(`\`\`\`${start}\n`)[1].split('```')[0];
 const MODULES = {
   'shop.js': () => blockOf('jsx\n// shop.js'),
   'App.jsx': () => blockOf('jsx\n// App.jsx'),
+  'OrderForm.jsx': () => blockOf('jsx\n// OrderForm.jsx'),
   'Table.svelte': () => compile(blockOf('svelte'), {}).js.code,
   'Table.vue': () => compileScript(parse(blockOf('vue')).descriptor, { id: 'table', inlineTemplate: true }).content,
 };
 const guide = {
   name: 'guide',
   setup({ onResolve, onLoad }) {
-    onResolve({ filter: /^\.\/(?:shop\.js|App\.jsx|Table\.\w+)$/ }, ({ path }) => ({ path, namespace: 'guide' }));
+    onResolve({ filter: /^\.\/(?:shop\.js|App\.jsx|OrderForm\.jsx|Table\.\w+)$/ }, ({ path }) => ({
+      path,
+      namespace: 'guide',
+    }));
     onLoad({ filter: /./, namespace: 'guide' }, ({ path }) => {
       return { contents: MODULES[path.slice(2)](), loader: 'jsx', resolveDir: process.cwd() };
     });
@@ -39,7 +43,7 @@ describe.skipIf(!hasChromium)('in a page', () => {
   afterAll(() => browser?.close());
 
   /** Serves a script and its devices on one port. */
-  async function show(contents) {
+  async function show(contents, hooks = {}) {
     const stdin = {
       contents: `const root = document.querySelector('div'); ${contents}`,
       resolveDir: '.',
@@ -53,15 +57,19 @@ describe.skipIf(!hasChromium)('in a page', () => {
     });
     await once(http.listen(0, '127.0.0.1'), 'listening');
     const replica = await openReplica({ id: 'hub' });
-    const devices = await replica.serveDevices(http, { authorize: ({ user = 'ana' }) => ({ user, write: [''] }) });
+    const devices = await replica.serveDevices(http, {
+      ...hooks,
+      authorize: ({ user = 'ana' }) => ({ user, write: [''] }),
+    });
     const session = replica.session();
     const orders = session.collection('order/', json());
     await orders.put('a', { table: 4, note: 'leak found' });
     await orders.put('b', { table: 5, note: 'other' });
-    const [page, errors] = [await browser.newPage(), []];
+    const context = await browser.newContext();
+    const [page, errors] = [await context.newPage(), []];
     page.on('pageerror', ({ message }) => errors.push(message));
     onTestFinished(async () => {
-      await page.close();
+      await context.close();
       await replica.close();
       http.close();
       http.closeAllConnections();
@@ -158,6 +166,52 @@ describe.skipIf(!hasChromium)('in a page', () => {
     }
     await eventually(() => orders.get('a')).toEqual({ table: -105, note: 'oat milk ' });
     expect(await page.inputValue('#note')).toBe('oat milk');
+  });
+
+  test('a form that is open while another tab changes its record saves only its difference', async () => {
+    const { page, orders } = await show(`${REACT}
+      import { OrderForm } from './OrderForm.jsx';
+      import { openShop } from './shop.js';
+      const { orders } = await openShop('ana');
+      globalThis.orders = orders;
+      const onSaved = () => render(<p>Saved</p>);
+      const stop = orders.live('a', (order) => render(<OrderForm {...{ orders, order, onSaved }} id="a" user="ana" />));
+      globalThis.stop = stop;`);
+    await page.fill('input', 'no sugar');
+    const other = await page.context().newPage();
+    await other.goto(page.url());
+    await other.waitForSelector('button:disabled');
+    await other.evaluate(() => globalThis.orders.merge('a', { table: 7, updatedBy: 'ben' }).then(() => null));
+    await eventually(() => page.evaluate(() => globalThis.orders.get('a'))).toMatchObject({ table: 7 });
+
+    await page.bringToFront();
+    await page.evaluate(() => globalThis.stop());
+    expect(await page.inputValue('input')).toBe('no sugar');
+    await page.click('button');
+    await eventually(() => page.textContent('p')).toBe('Saved');
+    await eventually(() => orders.get('a')).toEqual({ table: 7, note: 'no sugar', updatedBy: 'ana' });
+  });
+
+  test('useField keeps a keystroke that the server refuses, and shows the reason', async () => {
+    const validate = ({ changes }) => changes.every(({ result }) => result.json.table >= 10) || 'tables begin at 10';
+    const { page, orders } = await show(
+      `${REACT}
+      import { useField, useProblems } from 'barista/react';
+      import { openShop } from './shop.js';
+      const { device, orders } = await openShop('ana');
+      function Table() {
+        const { props, error } = useField(orders, 'a', { field: 'table' });
+        return <><input {...props} /><p>{useProblems(device).length} {error?.message}</p></>;
+      }
+      render(<Table />);`,
+      { validate },
+    );
+    await eventually(() => page.inputValue('input')).toBe('4');
+    await page.locator('input').selectText();
+    await page.keyboard.type('1');
+    await eventually(() => page.textContent('p')).toMatch(/^1 .*tables begin at 10/);
+    await page.keyboard.type('20');
+    await eventually(async () => [(await orders.get('a')).table, await page.textContent('p')]).toEqual([120, '0 ']);
   });
 
   test('useDevice closes its device for another user, and when it unmounts', async () => {

@@ -13,6 +13,7 @@ import {
   useScan,
   useStatus,
 } from '../../src/react/library.js';
+import { createCluster } from '../../src/testing/library.js';
 import { keysOf, STORES } from '../client/query/stores.js';
 import { World } from '../device/world.js';
 
@@ -219,6 +220,117 @@ describe.each(Object.entries(STORES))('useField on %s', (_, open) => {
     const { field, type } = await bound(schema, undefined, { isWhole: true });
     await type('tea');
     expect([field().props.value, field().error.message]).toEqual(['tea', expect.stringContaining('asynchronous')]);
+  });
+});
+
+describe('useField beside a hook that wants at least 10 crates', () => {
+  async function bound(first) {
+    const validate = ({ changes }) => changes.every(({ result }) => !(result?.json?.crates < 10)) || 'too few';
+    const cluster = createCluster();
+    onTestFinished(() => cluster.close());
+    const office = (await cluster.openReplica({ id: 'depot', web: { validate } })).session().collection('o/', json());
+    if (first !== undefined) await office.put('1', first);
+    const device = await cluster.openDevice({ follow: ['o/'] });
+    await cluster.converge();
+    const orders = device.collection('o/', json());
+    const { commits } = mount(() => useField(orders, '1', { field: 'crates', type: 'number' }));
+    const field = () => commits.at(-1);
+    await until(() => expect(field()?.loading).toBe(false));
+    const settle = async () => {
+      for (let round = 0; round < 4; round++) {
+        await cluster.advance(1_000);
+        await new Promise((resolve) => setImmediate(resolve));
+      }
+    };
+    const enter = (text) => {
+      field().props.onChange(text);
+      return settle();
+    };
+    const shows = (text, reason) =>
+      until(() =>
+        expect([field().props.value, field().error?.message]).toEqual([
+          text,
+          reason && expect.stringContaining(reason),
+        ]),
+      );
+    return { cluster, office, device, orders, commits, field, settle, enter, shows };
+  }
+
+  test.each([{ customer: 'Hill', crates: 25 }, undefined])('typing 120 over %j stores 120', async (first) => {
+    const { office, device, commits, field, enter, shows } = await bound(first);
+    const start = commits.length;
+    await enter('1');
+    await shows('1', 'too few');
+    expect(device.problems).toHaveLength(1);
+    for (const key of '20') await enter(field().props.value + key);
+    await shows('120');
+    expect([...new Set(commits.slice(start).map(({ props }) => props.value))]).toEqual(['1', '12', '120']);
+    expect([await office.get('1'), device.problems]).toEqual([{ ...first, crates: 120 }, []]);
+  });
+
+  test('a refused keystroke that is sent together with an accepted one is no problem', async () => {
+    const { cluster, office, device, settle, enter, shows } = await bound(undefined);
+    cluster.partition(device);
+    for (const text of ['1', '12']) await enter(text);
+    cluster.heal();
+    await cluster.converge();
+    await settle();
+    await shows('12');
+    expect([await office.get('1'), device.problems]).toEqual([{ crates: 12 }, []]);
+  });
+
+  test('a refusal stays a problem if only another field or another kind of write is accepted', async () => {
+    const { device, orders, settle, enter } = await bound({ crates: 25 });
+    await enter('1');
+    await orders.writeDraft('1', 'Hill', 'customer');
+    await orders.merge('1', { crates: 30 });
+    await settle();
+    expect(device.problems).toHaveLength(1);
+  });
+
+  test("another user's write replaces a refused text only once nobody edits it", async () => {
+    const { office, field, settle, enter, shows } = await bound({ crates: 25 });
+    await enter('1');
+    await office.merge('1', { crates: 30 });
+    await settle();
+    await shows('1', 'too few');
+    field().props.onBlur();
+    await shows('30');
+  });
+
+  test.each(['a write of another user', 'a dismissal'])(
+    'a refusal that comes hours after the blur shows until %s',
+    async (end) => {
+      const { cluster, office, device, commits, field, settle, enter, shows } = await bound({ crates: 25 });
+      cluster.partition(device);
+      await enter('5');
+      const start = commits.length;
+      field().props.onBlur();
+      await cluster.advance(7_200_000);
+      cluster.heal();
+      await cluster.converge();
+      await settle();
+      await shows('5', 'too few');
+      expect(commits.slice(start).filter(({ props }) => props.value !== '5')).toEqual([]);
+      await (end === 'a dismissal' ? device.dismiss(device.problems) : office.merge('1', { crates: 30 }));
+      await settle();
+      await shows(end === 'a dismissal' ? '25' : '30');
+    },
+  );
+
+  test('the text of a refused record stays, and creates no fragment', async () => {
+    const { cluster, office, device, orders, settle, enter, shows } = await bound(undefined);
+    cluster.partition(device);
+    await orders.put('1', { customer: 'Hill', crates: 0 });
+    await settle();
+    await enter('12');
+    cluster.heal();
+    await cluster.converge();
+    await settle();
+    await shows('12', 'too few');
+    for (const text of ['120', '1200']) await enter(text);
+    await shows('1200', 'too few');
+    expect([await office.get('1'), device.problems.map(({ kind }) => kind)]).toEqual([undefined, ['refused', 'lost']]);
   });
 });
 

@@ -1,8 +1,8 @@
 import isEqual from 'lodash/isEqual.js';
 
 /*
- * People fill in a checklist offline, one after another, and then sync in some order. A person's edit is the set of fields in
- * which a write differs from what their device showed. All expected values follow from that, and from the stories alone.
+ * People fill in a checklist offline, one after another, and then sync in some order. Each step of a story says which fields
+ * its person means. All expected values follow from that alone.
  * The stories of one setting run together, each on its own key.
  */
 
@@ -10,7 +10,11 @@ const BLANK = { '/answers/roof': '', '/answers/door': '', '/wall': '', '/number'
 const NAMES = ['ana', 'ben', 'cem'];
 const [ROOF, DOOR] = Object.keys(BLANK);
 
-/** What a person does: each step saves in one way, after answering one question or none. */
+/**
+ * What a person does: each step saves in one way, after answering one question or none. A `put`, a `form` that merges all fields
+ * and a `save` mean only that answer. A `patch` means all that it names, as does one that has both answers (`partial`), and one
+ * that repeats an answer (`confirm`).
+ */
 export const SCRIPTS = [
   [['patch', ROOF]],
   [['patch', DOOR]],
@@ -43,6 +47,14 @@ export const SCRIPTS = [
   [
     ['form', ROOF],
     ['form', ROOF],
+  ],
+  [['partial', ROOF]],
+  [['confirm', ROOF]],
+  [['save', ROOF]],
+  [['save', null]],
+  [
+    ['save', DOOR],
+    ['partial', ROOF],
   ],
 ];
 export const WAYS = ['retry', 'restore', 'session', 'dismiss'];
@@ -85,7 +97,8 @@ function expectedValue({ scripts, edits }, { order, isBlank, hasBackend, isCutOf
     return undefined;
   // A put replaces the whole value if it is the last write in both orders. It loses whole to a later change.
   if (order[0] === 0) return hasPut(1) ? { ...BLANK, ...edits[1] } : { ...BLANK, ...edits[0], ...edits[1] };
-  const isOverruled = hasPut(0) && (isBlank || hasPut(1) || Object.keys(edits[1]).length > 0);
+  const isOverruled =
+    hasPut(0) && (isBlank || hasPut(1) || Object.entries(edits[1]).some(([field, it]) => it !== BLANK[field]));
   return { ...BLANK, ...(isOverruled ? {} : edits[0]), ...edits[1] };
 }
 
@@ -130,11 +143,14 @@ export async function play({ createCluster, json }, stories, setting) {
       const writing = played.map(({ key, scripts, edits }) => {
         const [save, field] = scripts[person][step] ?? [];
         if (save === undefined) return null;
+        const shown = { ...BLANK, ...edits[person] };
         const edit = {
-          ...(field && { [field]: `${user} ${step}` }),
+          ...(save === 'partial' && { [ROOF]: shown[ROOF], [DOOR]: shown[DOOR] }),
+          ...(field && { [field]: save === 'confirm' ? shown[field] : `${user} ${step}` }),
           ...(isStamped && { '/updatedAt': 10 * person + step + 1 }),
         };
         const form = nested({ ...BLANK, ...Object.assign(edits[person], edit) });
+        if (save === 'save') return jobs.save(key, nested(shown), form);
         return save === 'put' ? jobs.put(key, form) : jobs.merge(key, save === 'form' ? form : nested(edit));
       });
       await Promise.all(writing);
@@ -187,11 +203,11 @@ export async function play({ createCluster, json }, stories, setting) {
     for (const item of items) groups.set(keyOf(item), [...(groups.get(keyOf(item)) ?? []), item]);
     return (key) => groups.get(key) ?? [];
   };
-  const conflictsOf = grouped(
-    await office.conflicts().toArray(),
-    ({ key, lost }) => `${key} ${lost.client.split('~')[2]}`,
-  );
+  const nameOfLoser = ({ key, lost }) => `${key} ${lost.client.split('~')[2]}`;
+  const conflictsOf = grouped(await office.conflicts().toArray(), nameOfLoser);
   const problemsOf = people.map(({ device }) => grouped(device.problems, (it) => storyOf(it).key));
+  // A server that is cut off records nothing, so a put may be listed with every field that differs.
+  const isWide = ({ scripts }, person) => isCutOff && scripts[person].some(([save]) => save === 'put');
   const synced = await values();
   for (const story of played) {
     const { key, edits, seen } = story;
@@ -203,19 +219,26 @@ export async function play({ createCluster, json }, stories, setting) {
       const problems = problemsOf[person](key);
       const answers = problems.filter(({ writes }) => isAnswer(writes[0].kind));
       const conflicts = conflictsOf(`${key} ${user}`).filter(({ operation }) => isAnswer(operation.kind));
+      // A confirmation that is in effect, and that someone then overwrites who has seen its value, need not be listed.
+      const isConfirmation = Object.entries(edits[person]).every(([field, it]) => it === BLANK[field]);
+      const isOverwrittenLater = (field) => edits.slice(person + 1).some((edit) => edit[field] === value[field]);
+      if (isConfirmation && answers.length + conflicts.length === 0)
+        story.lost[person] = story.lost[person].filter((field) => !isOverwrittenLater(field));
       const lost = story.lost[person];
+      const mayBeWide = isWide(story, person);
+      const own = { ...BLANK, ...edits[person] };
+      const mayList = (field) => lost.includes(field) || (mayBeWide && own[field] !== value[field]);
       for (const [where, list] of Object.entries({ device: answers, server: conflicts })) {
         const listed = list.flatMap(({ fields }) => fields ?? ['']);
         const missing = lost.filter((field) => ![...listed, ...seen[person]].includes(field));
         if (missing.length > 0) differ(story, 'silent', `the ${where} lacks ${user}'s ${missing}`);
-        if (listed.some((field) => !lost.includes(field)))
-          differ(story, 'extra', `the ${where} has ${user}'s ${listed}`);
+        if (!listed.every(mayList)) differ(story, 'extra', `the ${where} has ${user}'s ${listed}`);
         if (new Set(listed).size < listed.length) differ(story, 'twice', `the ${where} has ${user}'s ${listed}`);
       }
-      const isFirstBlank = isBlank && person === order[0];
+      const isFirstBlank = isBlank && person === order[0] && !isCutOff;
       if (problems.length - answers.length > Number(!isFirstBlank))
         differ(story, 'extra', `${user}'s blank is a problem`);
-      if (lost.length === 0 && answers.some(({ fields }) => fields?.length === 0))
+      if (lost.length === 0 && !mayBeWide && answers.some(({ fields }) => fields?.length === 0))
         differ(story, 'extra', `${user} has a problem`);
     }
   }
@@ -227,9 +250,13 @@ export async function play({ createCluster, json }, stories, setting) {
   });
   await Promise.all(settling.map(({ story }) => office.merge(story.key, { wall: 'cracked' })));
   await cluster.converge();
+  const listedOf = grouped(await office.conflicts().toArray(), nameOfLoser);
   for (const { story, person } of settling) {
     const { key, way } = story;
     const { user, jobs } = people[person];
+    const shown = way === 'retry' ? problemsOf[person](key) : listedOf(`${key} ${user}`);
+    const answers = shown.filter((it) => isAnswer((it.operation ?? it.writes[0]).kind));
+    story.wider = isWide(story, person) ? answers.flatMap(({ fields }) => fields) : [];
     if (way === 'retry') {
       for (const it of problemsOf[person](key)) if (isAnswer(it.writes[0].kind)) await it.retry();
     } else if (way === 'session') {
@@ -243,7 +270,8 @@ export async function play({ createCluster, json }, stories, setting) {
   await cluster.converge();
   const settled = await values();
   for (const { story, person } of settling) {
-    const restored = Object.fromEntries(story.lost[person].map((field) => [field, story.edits[person][field]]));
+    const own = { ...BLANK, ...story.edits[person] };
+    const restored = Object.fromEntries([...story.lost[person], ...story.wider].map((it) => [it, own[it]]));
     const expected = { ...synced.get(story.key), '/wall': 'cracked', ...restored };
     if (!isEqual(settled.get(story.key), expected)) differ(story, 'settled', JSON.stringify(settled.get(story.key)));
   }

@@ -144,7 +144,9 @@ test.each(SETTINGS)('an offline %s and a later %s, %i ms apart', async (writer, 
         check('value', await valuesOf(store.session?.() ?? store).get(key), expected);
 
       const isSatisfied = a.kind !== 'seed' && isEqual(a.on(b.on(first)), b.on(first));
-      if (!isSatisfied && !isIdle) check('conflicts', conflicts.filter((it) => it.key === key).length, listed ? 1 : 0);
+      const isRevival = a.kind === 'delete' && b.kind === 'patch' && writer === 'replica' && other === 'device';
+      if (!isSatisfied && !isIdle)
+        check('conflicts', conflicts.filter((it) => it.key === key).length, listed || isRevival ? 1 : 0);
       const problems = node.problems?.filter(({ writes }) => writes[0].key === key);
       if (problems) check('problems', problems.length, result === 'Later' && !isSatisfied ? 1 : 0);
     }

@@ -118,20 +118,22 @@ async function reportsOf(servers, nodes): Promise<string[]> {
   ];
 }
 
+/** A replica cannot tell a field that a device adds from one that a put at another replica has removed. */
+function isAddition({ rule, operation }, { ana, ben }, { servers }): boolean {
+  const isNew = Object.keys(operation.value ?? {}).every((field) => !(field in FIRST));
+  return rule === 'late' && servers > 1 && isNew && [...ana, ...ben].some(({ put }) => put);
+}
+
 async function judgeAll(setting, stories, servers, nodes): Promise<string[]> {
   const faults = [];
-  const isInterleaved = setting.order === 'around' && setting.ana === 'session';
   for (const server of servers) {
     const conflicts = await itemsOf(server).conflicts().toArray();
     for (const story of stories) {
       const record = await itemsOf(server).get(story.key);
       const note = (where, found) => faults.push(...found.map((fault) => `${story.key}: ${where} ${fault}`));
-      const listed = conflicts.filter(({ key }) => key === story.key);
+      const listed = conflicts.filter((it) => it.key === story.key && !isAddition(it, story, setting));
       const reports = listed.map(({ operation, fields }) => ({ ...operation, fields }));
-      note(
-        'the list',
-        judge(story, ['ana', 'ben'], record, reports, { isInterleaved, mayListDrafts: setting.reloads }),
-      );
+      note('the list', judge(story, ['ana', 'ben'], record, reports, { mayListDrafts: setting.reloads }));
       for (const who of ['ana', 'ben'].filter((it) => setting[it] === 'device')) {
         const problems = nodes[who].problems.filter(({ writes }) => writes[0].key === `item/${story.key}`);
         const own = problems.map(({ writes: [{ kind, value }], fields }) => ({
@@ -139,7 +141,7 @@ async function judgeAll(setting, stories, servers, nodes): Promise<string[]> {
           value: value && JSON.parse(value),
           fields,
         }));
-        note(`the device of ${who}`, judge(story, [who], record, own, { isInterleaved, mayListDrafts: false }));
+        note(`the device of ${who}`, judge(story, [who], record, own, { mayListDrafts: false }));
       }
     }
   }
@@ -147,7 +149,7 @@ async function judgeAll(setting, stories, servers, nodes): Promise<string[]> {
 }
 
 /** `mayListDrafts`: a replica cannot tell a reopened device from a copy of it, and so may list what that has replaced itself. */
-function judge(story, writers, record, reports, { isInterleaved, mayListDrafts }): string[] {
+function judge(story, writers, record, reports, { mayListDrafts }): string[] {
   const faults = [];
   const unexplained = new Set(reports);
   const explain = (fits) => reports.filter((it) => fits(it) && unexplained.delete(it));
@@ -168,10 +170,8 @@ function judge(story, writers, record, reports, { isInterleaved, mayListDrafts }
     const saved = { ...FIRST, ...wanted };
     if (steps[0].put && Object.keys(saved).some((field) => record?.[field] !== saved[field]))
       explain(({ kind, value }) => kind === 'put' && value.title === saved.title);
-    // A record that is gone has none of the values that an unchanged form asks for. And if that form is ordered between
-    // two writes that it had not seen, a replica cannot tell that it changed nothing for its writer.
-    if (record === undefined || (isInterleaved && record.title !== FIRST.title))
-      explain(({ value }) => value?.title === FIRST.title);
+    // A patch that confirms the title may be listed once the title is gone. Its other writer had seen that value.
+    if (record?.title !== FIRST.title) explain(({ value }) => value?.title === FIRST.title);
   }
   if (mayListDrafts) {
     const draft = story.ana.at(-2)?.patch?.title;

@@ -1,9 +1,13 @@
+import { bytesOf } from '../../base/byte-codec.js';
 import { succeed } from '../../base/outcome.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
+import { objectIn, valuesAt } from '../../kv/machine/json-fields.js';
+import { fieldsOfText, fittedPatch, overwrittenBy } from '../../kv/machine/json-forms.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
+import { fieldsIn } from '../../kv/machine/kv-fields.js';
 import { KvFolding } from '../../kv/machine/kv-folding.js';
 import { Procedures } from '../../kv/machine/procedures.js';
-import { type Deadline, PATCH_VALIDATORS } from './arguments.js';
+import { type Deadline, PATCH_VALIDATORS, SAVED_FORMS, type SavedForm } from './arguments.js';
 import { checkPatched } from './patch-check.js';
 
 const BUILT_IN = new Procedures();
@@ -13,8 +17,11 @@ export type Seen = Uint8Array | undefined | null;
 
 type Parts = readonly BatchPart<KvOperation>[];
 
+/** Maps the patch of a saved form to the values that it overwrites, and that the form did not open with. They form a patch. */
+export const OVERWRITTEN = new WeakMap<KvOperation, Uint8Array>();
+
 /**
- * Validates the results of a session's patches. A patch must first read its key, so the later writes on that key wait
+ * Validates a session's patches, and fits saved forms to their records. A patch must first read its key, so the later writes on that key wait
  * for it, and are sent in the order of their calls. Waiting patches share one read.
  */
 export class PatchQueue {
@@ -23,7 +30,9 @@ export class PatchQueue {
 
   /** False if the write can be sent at once. */
   delays(parts: Parts): boolean {
-    return parts.some(({ key, operation }) => PATCH_VALIDATORS.has(operation) || this.#turns.has(key));
+    return parts.some(
+      ({ key, operation }) => PATCH_VALIDATORS.has(operation) || SAVED_FORMS.has(operation) || this.#turns.has(key),
+    );
   }
 
   /** Calls `send` in the write's turn. Rejects with ERR_INVALID_VALUE if a patch would make a value invalid. */
@@ -32,7 +41,7 @@ export class PatchQueue {
     parts: Parts,
     deadline: Deadline,
     read: (key: string) => Promise<Seen>,
-    send: () => Promise<T>,
+    send: (parts: Parts) => Promise<T>,
   ): Promise<T> {
     const earlier = Promise.all(parts.map(({ key }) => this.#turns.get(key) ?? null));
     const sent = deadline
@@ -40,7 +49,7 @@ export class PatchQueue {
       .then((values) => Promise.all(parts.map((part, i) => resultOf(part, values[i], read))))
       .then((results) => {
         deadline.check(what);
-        return { results, reply: send() };
+        return { results: results.map(({ after }) => after), reply: send(results.map(({ part }) => part)) };
       });
     const values = sent.then(
       ({ results }) => results,
@@ -57,19 +66,33 @@ export class PatchQueue {
   }
 }
 
-/** Returns the value after a patch that has a validator, and null for any other operation. */
+/** Returns the part to send. `after` is the value after a patch that has a validator or a form, and otherwise null. */
 async function resultOf(
-  { key, operation }: Parts[number],
+  part: Parts[number],
   known: Seen,
   read: (key: string) => Promise<Seen>,
-): Promise<Seen> {
-  const codec = PATCH_VALIDATORS.get(operation);
-  if (codec === undefined) return null;
+): Promise<{ readonly part: Parts[number]; readonly after: Seen }> {
+  const { key, operation: given } = part;
+  const codec = PATCH_VALIDATORS.get(given);
+  const saved = SAVED_FORMS.get(given);
+  if (codec === undefined && saved === undefined) return { part, after: null };
   const before = known === null ? await read(key) : known;
-  if (before === null) return null;
+  if (before === null) return { part, after: null };
+
+  const operation = saved === undefined ? given : fitted(given, saved, before);
   const folding = new KvFolding(before, null, BUILT_IN);
   folding.apply(operation, 0);
   const after = folding.value();
-  checkPatched(codec, { key, operation }, after, () => before);
-  return after;
+  if (codec !== undefined) checkPatched(codec, { key, operation }, after, () => before);
+  return { part: { key, operation }, after };
+}
+
+/** Fits the patch of a form to its record, and notes what it overwrites. */
+function fitted(patch: KvOperation, { opened, form }: SavedForm, record: Uint8Array | undefined): KvOperation {
+  const current = objectIn(record);
+  if (patch.kind !== 'merge' || current === undefined) return patch;
+  const value = fittedPatch(patch.value, form, record);
+  const paths = overwrittenBy(fieldsIn(value), fieldsOfText(opened), fieldsOfText(current));
+  if (paths.length > 0) OVERWRITTEN.set(patch, bytesOf(valuesAt(current, paths)));
+  return { ...patch, value };
 }

@@ -2,7 +2,7 @@ import { replicaIdOf } from '../../base/ids.js';
 import { nameStamp } from '../../kv/core/model/write.js';
 import type { Queries } from '../query/queries.js';
 import { QueryableCollection } from '../query/queryable.js';
-import { checkOptions, checkPrefix, checkText, fullKey } from './arguments.js';
+import { checkOptions, checkPrefix, checkText, codecOfFields, encodePart, fullKey } from './arguments.js';
 import { allOf } from './async-loop.js';
 import type {
   AcceptedWrite,
@@ -25,13 +25,26 @@ import type {
   WatchOptions,
   Write,
 } from './calls.js';
-import type { Collection, CollectionParts, CounterParts, Counters, FieldsOf, SetParts, Sets } from './collection.js';
+import type {
+  Collection,
+  CollectionParts,
+  CounterParts,
+  Counters,
+  FieldsOf,
+  SavedWrite,
+  SaveOptions,
+  SetParts,
+  Sets,
+} from './collection.js';
 import { areOptions } from './collection-parts.js';
 import { missingWrites } from './missing-writes.js';
-import { CONFLICTS_OPTIONS, SCAN_OPTIONS, WATCH_OPTIONS } from './option-names.js';
+import { CALL_OPTIONS, CONFLICTS_OPTIONS, SCAN_OPTIONS, WATCH_OPTIONS } from './option-names.js';
+import { OVERWRITTEN } from './patch-queue.js';
+import { SAVE_OPTIONS } from './saving.js';
 import { cursorWithin, encodeCursor, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
 import { isSelection } from './session-dismissals.js';
+import type { SessionWriter } from './session-writer.js';
 import type { ValueCodec } from './value-codec.js';
 
 const MISSING_ADVICE =
@@ -41,6 +54,7 @@ const MISSING_ADVICE =
 export interface CollectionView<V> {
   readonly session: Session<V>;
   readonly codec: ValueCodec<V>;
+  readonly writer: SessionWriter;
   readonly queries: Queries | undefined;
 }
 
@@ -52,13 +66,17 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
   readonly part: Parts;
   protected readonly session: Session<V>;
   readonly #procedure: string;
+  readonly #codec: ValueCodec<V>;
+  readonly #writer: SessionWriter;
 
   /** `procedure` is the default for merges; by default there is none. */
-  constructor({ session, codec, queries }: CollectionView<V>, prefix: string, part: Parts, procedure = '') {
+  constructor({ session, codec, writer, queries }: CollectionView<V>, prefix: string, part: Parts, procedure = '') {
     super(queries, prefix, codec);
     this.session = session;
     this.part = part;
     this.#procedure = procedure;
+    this.#codec = codec;
+    this.#writer = writer;
   }
 
   async get(key: string, options?: CallOptions): Promise<V | undefined> {
@@ -111,6 +129,25 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
   ): Promise<AcceptedWrite> {
     if (areOptions(procedure, options)) return this.merge(key, value, undefined, procedure);
     return this.writeKey(key, (full) => this.session.merge(full, value as V, procedure, options));
+  }
+
+  async save(
+    key: string,
+    opened: V | undefined,
+    edited: V,
+    options: SaveOptions<V> & CallOptions = {},
+  ): Promise<SavedWrite<V> | null> {
+    checkOptions(options, { ...SAVE_OPTIONS, ...CALL_OPTIONS }, 'save');
+    const { always = [], whole = [], ...limits } = options;
+    const { patch } = this.part.save(key, opened, edited, { always, whole });
+    if (patch === null) return null;
+
+    const { operation } = encodePart(this.#codec, patch);
+    const write = await this.writeKey(key, (full) => this.#writer.write(full, operation, limits));
+    const overwritten = OVERWRITTEN.get(operation);
+    return overwritten
+      ? { overwritten: codecOfFields(this.#codec).decode(overwritten) as FieldsOf<V>, ...write }
+      : write;
   }
 
   watch(options: WatchOptions & { readonly prefix?: string } = {}): Watch<V> {

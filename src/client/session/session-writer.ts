@@ -24,6 +24,8 @@ import { accepted, refusedFor } from './write-progress.js';
 const UNREADABLE: ReadonlySet<ErrorCode> = new Set(['ERR_DENIED', 'ERR_PROCEDURE']);
 const UNKNOWN = { kind: 'unknown' } as const;
 
+type Parts = readonly CorePart<KvOperation>[];
+
 /** Submits a session's encoded writes and batches, and records them in its needs. */
 export class SessionWriter {
   readonly #requests: SessionRequests;
@@ -37,7 +39,7 @@ export class SessionWriter {
   }
 
   async write(key: string, encoded: KvOperation, options: CallOptions): Promise<Write> {
-    const request = () => this.#needs.write(key, encoded);
+    const request = ([part]: Parts) => this.#needs.write(key, (part as Parts[number]).operation);
     const submitted = await this.#submitInTurn(encoded.kind, [{ key, operation: encoded }], request, options);
     if (submitted.kind === 'missing') return { key, ...submitted };
     return { key, effect: (limits) => this.#effectOf(key, submitted.stamp, limits), ...submitted };
@@ -62,18 +64,18 @@ export class SessionWriter {
     return fate;
   }
 
-  batch(parts: readonly CorePart<KvOperation>[], checks: readonly EncodedCheck[], options: CallOptions) {
+  batch(parts: Parts, checks: readonly EncodedCheck[], options: CallOptions) {
     return checks.length === 0
-      ? this.#submitInTurn('batch', parts, () => this.#needs.batch(parts), options)
+      ? this.#submitInTurn('batch', parts, (sent) => this.#needs.batch(sent), options)
       : this.#submitChecked(parts, checks, options);
   }
 
   /** If the checks fail only because their values are stored in another form, submits the batch once more. */
-  async #submitChecked(parts: readonly CorePart<KvOperation>[], checks: readonly EncodedCheck[], options: CallOptions) {
+  async #submitChecked(parts: Parts, checks: readonly EncodedCheck[], options: CallOptions) {
     const deadline = new Deadline(options.timeoutMs ?? this.#requests.defaults.timeoutMs, options.signal);
     const limits = (): CallOptions => ({ ...options, timeoutMs: deadline.leftMs });
     const submit = (stated: readonly BatchCheck[]) =>
-      this.#submitInTurn('batch', parts, () => this.#needs.checkedBatch(parts, stated), limits());
+      this.#submitInTurn('batch', parts, (sent) => this.#needs.checkedBatch(sent, stated), limits());
     const read = async (key: string): Promise<Uint8Array | null> => {
       const asked = this.#needs.read(key);
       const reply = await this.#requests.serve<ReadReply<Uint8Array>>('batch', limits(), (connection, ms, done) =>
@@ -92,17 +94,12 @@ export class SessionWriter {
   }
 
   /** Submits a write once its patches, and the earlier ones on its keys, have been validated. */
-  #submitInTurn(
-    what: string,
-    parts: readonly CorePart<KvOperation>[],
-    request: () => Submission<KvOperation>,
-    options: CallOptions,
-  ) {
-    const submit = (limits: CallOptions) => {
+  #submitInTurn(what: string, parts: Parts, request: (sent: Parts) => Submission<KvOperation>, options: CallOptions) {
+    const submit = (sent: Parts, limits: CallOptions) => {
       this.#needs.recordTime(this.#requests.route.heard);
-      return this.submit(what, request(), limits);
+      return this.submit(what, request(sent), limits);
     };
-    if (!this.#patches.delays(parts)) return submit(options);
+    if (!this.#patches.delays(parts)) return submit(parts, options);
     const deadline = new Deadline(options.timeoutMs ?? this.#requests.defaults.timeoutMs, options.signal);
     let limits = options;
     // The session does not record this read. The program never sees the value, so it must not count as overwritten knowingly.
@@ -122,7 +119,7 @@ export class SessionWriter {
       if (reply?.kind === 'missing') limits = { ...options, waitMs: 0 };
       return reply?.kind === 'found' ? reply.value : reply?.kind === 'absent' ? undefined : null;
     };
-    const send = () => submit({ ...limits, timeoutMs: deadline.leftMs });
+    const send = (sent: Parts) => submit(sent, { ...limits, timeoutMs: deadline.leftMs });
     const written = this.#patches.inTurn(what, parts, deadline, read, send);
     this.#requests.route.prepares?.(written);
     return written;

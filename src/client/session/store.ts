@@ -4,7 +4,15 @@ import type { AttachmentReference } from '../../attachments/reference.js';
 import type { BaristaError } from '../../base/errors.js';
 import type { Queryable } from '../query/api.js';
 import type { BatchPart, MergeOptions, StateOptions } from './calls.js';
-import type { CollectionParts, CounterParts, FieldsOf, PatchOf, SetParts } from './collection.js';
+import type {
+  CollectionParts,
+  CounterParts,
+  FieldsOf,
+  PatchOf,
+  SaveOptions,
+  SavePart,
+  SetParts,
+} from './collection.js';
 import type { ValueCodec } from './value-codec.js';
 
 /** The API that a session and a device have in common. Code that takes a `Store` runs on either. */
@@ -18,6 +26,8 @@ export interface Store {
   attachments(prefix: string): StoreAttachments;
   /** Writes 1 to 128 keys atomically. Collections build the parts. */
   batch(parts: readonly BatchPart<never>[]): Promise<StoreWrite>;
+  /** Resolves to null, and writes nothing, if all writes are saves of unchanged forms. */
+  batch(parts: readonly (BatchPart<never> | SavePart)[]): Promise<StoreWrite | null>;
 }
 
 /** A `Store` with local data: a device, or a session of an embedded replica. It also has queries, which hooks need. */
@@ -75,6 +85,12 @@ export interface StoreCollection<V, Input = never> {
     options?: StoreMergeOptions<V>,
   ): Promise<StoreWrite>;
   merge(key: string, patch: PatchOf<V, Input>, options?: StoreMergeOptions<V>): Promise<StoreWrite>;
+  save(
+    key: string,
+    opened: V | Input | undefined,
+    edited: V | Input,
+    options?: SaveOptions<V>,
+  ): Promise<StoreWrite | null>;
 }
 
 /** A collection of integers. */

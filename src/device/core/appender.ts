@@ -5,6 +5,7 @@ import type { Random } from '../../base/random.js';
 import { runTask, type Task, TaskQueue, until } from '../../base/task.js';
 import { SEEN_MAX, WRITE_LENGTH_MAX } from '../protocol/limits.js';
 import type { Part } from '../protocol/messages.js';
+import { fromWire, toWire } from '../protocol/values.js';
 import { FORMAT, randomHex } from './meta.js';
 import type { OutboxRecord, UnstoredWrite } from './outbox.js';
 import { described } from './part-edits.js';
@@ -63,10 +64,12 @@ export class Appender {
     if (store.meta.format !== FORMAT) yield* store.update(() => ({ meta: {} }));
     const writer = this.#hasWriter ? undefined : randomHex(this.#random, WRITER_DIGITS);
     const record = { ...(yield* store.read(() => this.#recordOf(write, offset))), writer };
-    // The digests are optional, and must not make a write too long.
+    // The digests and forms are optional, and must not make a write too long.
     let text = JSON.stringify(record);
-    if (text.length > WRITE_LENGTH_MAX)
-      text = JSON.stringify(Object.assign(record, { had: undefined, edits: undefined }));
+    if (text.length > WRITE_LENGTH_MAX) {
+      const parts = record.parts.map(([key, it, saw]) => [key, toWire(fromWire(it)), saw]);
+      text = JSON.stringify(Object.assign(record, { parts, had: undefined, edits: undefined }));
+    }
     if (text.length > WRITE_LENGTH_MAX) {
       throw new BaristaError('ERR_BATCH', `the write takes ${text.length} characters as JSON`, { advice: 'Split it.' });
     }
@@ -92,18 +95,25 @@ export class Appender {
   }
 
   #recordOf({ tag, at, parts: shown, notes }: UnstoredWrite, offset: number): OutboxRecord {
-    const { sawUpTo = Number.POSITIVE_INFINITY, ...stored } = notes;
+    const { sawUpTo = Number.POSITIVE_INFINITY, opened, ...stored } = notes;
     const { pages, meta } = this.#store;
     if (shown.length > 1) pages.need(shown.map(([key]) => key));
-    const parts = shown.map(
-      ([key, { operation }]): Part => [key, operation, Math.min(pages.get(key)?.[2] ?? 0, sawUpTo)],
+    // A write that disowns the device's state must not be compared with it.
+    const compared = (notes.sawUpTo ? [] : shown).map(([key, part], at) =>
+      described(this.#store, this.#view(), key, part, { isDraft: notes.draft !== undefined, opened: opened?.[at] }),
     );
+    const parts = shown.map(([key, { operation }], at): Part => {
+      // A form that overwrites a change has not seen the last one at least. A server finds the others.
+      const saw = (pages.get(key)?.[2] ?? 0) - (compared[at]?.edit?.isStale ? 1 : 0);
+      return [key, compared[at]?.operation ?? operation, Math.min(saw, sawUpTo)];
+    });
     const seen = [...(meta.cursor?.seen ?? [])].sort((a, b) => b[1] - a[1]).slice(0, SEEN_MAX);
+    // A server of an earlier release takes a patch after `saw` for seen if the vector covers it. A batch has only one vector.
+    const seenUpTo =
+      parts.length === 1 && compared[0]?.edit?.isStale ? (parts[0] as Part)[2] : Number.POSITIVE_INFINITY;
     const overwrites = parts.some(([, { kind }, saw]) => saw > 0 && ['put', 'delete', 'merge'].includes(kind));
     // A time before the last contact shows that the clock was reset, so the time is estimated when the write is sent.
     const made = meta.contact > 0 && at + offset >= meta.contact - 1_000 ? at + offset : 0;
-    // A write that disowns the device's state must not be compared with it.
-    const compared = (notes.sawUpTo ? [] : shown).map(([key, part]) => described(this.#store, this.#view(), key, part));
     const had = compared.some((it) => it.had.length > 0) ? compared.map((it) => it.had) : undefined;
     const edits = compared.some((it) => it.edit !== null) ? compared.map((it) => it.edit) : undefined;
     return {
@@ -111,7 +121,7 @@ export class Appender {
       made,
       at,
       after: seen[0]?.[1] ?? 0,
-      seen: overwrites ? seen : undefined,
+      seen: overwrites ? seen.map(([origin, time]) => [origin, Math.min(time, seenUpTo)]) : undefined,
       parts,
       had,
       edits,

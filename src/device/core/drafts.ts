@@ -43,13 +43,12 @@ export class Drafts {
     const dropped: number[] = [];
     const overwritten = new Set<string>();
     for (const write of [...this.#store.outbox.after(this.sendable)].reverse()) {
-      const { number, draft, writer, edits, parts } = write;
+      const { number, draft, writer, parts } = write;
       const field = draft && JSON.stringify([parts[0]?.[0], draft]);
       // Only one record names each writer.
       if (!field || writer !== undefined) overwritten.clear();
       else if (overwritten.has(field)) dropped.push(number);
-      // A server ignores a field that a patch only repeats.
-      else if (!edits?.[0]?.repeated.length) overwritten.add(field);
+      else overwritten.add(field);
     }
     return dropped.length === 0 ? null : { meta: {}, dropped };
   }

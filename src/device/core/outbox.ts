@@ -21,11 +21,13 @@ export interface WriteNotes extends Pick<PushedWrite, 'settles' | 'covers'> {
   readonly draft?: string | undefined;
   /** The write has not seen the changes of its keys after this accept time, so those that it overwrites are listed. */
   readonly sawUpTo?: number | undefined;
+  /** For each part that saves a form, the JSON of the value that the form opened with. */
+  readonly opened?: readonly (string | undefined)[];
 }
 
 /** A record of the outbox. `made` is corrected by the offset of that time, and `at` is the device's own clock. */
 export type OutboxRecord = Pick<PushedWrite, 'tag' | 'made' | 'after' | 'seen' | 'parts' | 'had' | 'edits'> &
-  Omit<WriteNotes, 'sawUpTo'> & {
+  Omit<WriteNotes, 'sawUpTo' | 'opened'> & {
     readonly at: number;
     /** Set in the first write of an opened device: the writer of this record and the later ones (writers.ts). */
     readonly writer?: string | undefined;

@@ -1,10 +1,12 @@
-import { type Fields, hasField, leavesOf } from '../../base/fields.js';
+import { type Field, type Fields, hasField, leavesOf, pointerOf } from '../../base/fields.js';
+import { fieldsOfText, fittedPatch, namesAll, overwrittenBy } from '../../kv/machine/json-forms.js';
 import { differencesOf, digestAt, documentFor, editOf } from '../../kv/machine/kv-edits.js';
 import { fieldsIn } from '../../kv/machine/kv-fields.js';
 import { HAD_FIELDS_MAX } from '../protocol/limits.js';
-import type { PartEdit } from '../protocol/messages.js';
-import { fromData, fromWire } from '../protocol/values.js';
+import type { PartEdit, WireOperation } from '../protocol/messages.js';
+import { fromData, fromWire, toData } from '../protocol/values.js';
 import { isLoaded } from './meta.js';
+import { isPlainPatch, sizesOf, type WirePatch } from './patch-context.js';
 import type { PendingPart } from './pending-keys.js';
 import type { Store } from './store.js';
 import type { View } from './view.js';
@@ -13,12 +15,21 @@ import type { View } from './view.js';
 export interface Described {
   readonly had: readonly number[];
   readonly edit: PartEdit | null;
+  /** The operation to store, if that is not the one given. */
+  readonly operation?: WireOperation;
+}
+
+interface Origin {
+  /** True for a keystroke of a text field. */
+  readonly isDraft: boolean;
+  /** If the write saves a form, the JSON of the value that it opened with. */
+  readonly opened: string | undefined;
 }
 
 const UNKNOWN: Described = { had: [], edit: null };
 
 /** Compares a put, patch or set change with the device's state, and with what the device showed. It runs within a read. */
-export function described(store: Store, view: View, key: string, part: PendingPart): Described {
+export function described(store: Store, view: View, key: string, part: PendingPart, origin: Origin): Described {
   const { operation: wire, number } = part;
   const isObjectPut = wire.kind === 'put' && typeof wire.value === 'string' && wire.value.startsWith('{');
   if (!(isObjectPut || wire.kind === 'merge' || 'member' in wire)) return UNKNOWN;
@@ -47,11 +58,49 @@ export function described(store: Store, view: View, key: string, part: PendingPa
     return { had: paths.map((path) => digestAt(state, { path })), edit: { repeated, paths } };
   }
 
-  const fields = leavesOf(editOf(operation));
-  const had = fields.length > HAD_FIELDS_MAX ? [] : fields.map((field) => digestAt(state, field));
-  if (operation.kind !== 'merge' || fields.length === 0 || operation.expects !== null || operation.reads)
-    return { had, edit: null };
-  const shown = shownBefore();
-  const repeated = typeof shown === 'object' ? fields.flatMap((field, at) => (hasField(shown, field) ? at : [])) : [];
-  return { had, edit: { repeated } };
+  if (!isPlainPatch(wire)) return { had: digestsOf(leavesOf(editOf(operation)), () => state), edit: null };
+  if (wire.form === undefined) return describedPatch(wire, state, shownBefore(), origin.isDraft);
+  const value = toData(fittedPatch(fromData(wire.value), wire.form, view.valueBefore(key, number))) as string;
+  return describedSave({ ...wire, value }, state, shownBefore(), entry && origin.opened);
+}
+
+function describedPatch(
+  wire: WirePatch,
+  state: Fields | undefined,
+  shown: Fields | undefined,
+  isDraft: boolean,
+): Described {
+  const patch = fieldsOfText(wire.value);
+  const fields = leavesOf(patch);
+  const had = digestsOf(fields, () => state);
+  const sizes = sizesOf(patch, shown);
+  const context = sizes.length > 0 && {
+    operation: { ...wire, context: { ...wire.context, sizes: Object.fromEntries(sizes) } },
+  };
+
+  // Programs for release 0.7.0 save a form by merging all its fields, and mean only the differences.
+  const isWholeForm = !isDraft && typeof shown === 'object' && namesAll(patch, shown);
+  const repeated = isWholeForm ? fields.flatMap((field, at) => (hasField(shown, field) ? at : [])) : [];
+  return { had, edit: repeated.length > 0 ? { repeated, isWholeForm } : { repeated }, ...context };
+}
+
+/** A save that overwrites a change which the form did not show counts as made without it, so that change is listed. */
+function describedSave(
+  wire: WirePatch,
+  state: Fields | undefined,
+  shown: Fields | undefined,
+  opened?: string,
+): Described {
+  const patch = fieldsOfText(wire.value);
+  const before = opened === undefined ? undefined : fieldsOfText(opened);
+  // A value that differs from the state is that of the device's own pending write.
+  const isOfState = (path: readonly string[]): boolean => digestAt(state, { path }) === digestAt(shown, { path });
+  const paths = before && state && shown ? overwrittenBy(patch, before, shown).filter(isOfState) : [];
+  const stale = new Set(paths.map((path) => pointerOf(path)));
+  const had = digestsOf(leavesOf(patch), ({ path }) => (stale.has(pointerOf(path)) ? before : state));
+  return { had, edit: stale.size > 0 ? { repeated: [], isStale: true } : { repeated: [] }, operation: wire };
+}
+
+function digestsOf(fields: readonly Field[], documentOf: (field: Field) => Fields | undefined): readonly number[] {
+  return fields.length > HAD_FIELDS_MAX ? [] : fields.map((field) => digestAt(documentOf(field), field));
 }

@@ -20,6 +20,8 @@ export interface StoredProblem {
   readonly number?: number;
   /** The `after` of a refused write, which tells the state that it was made on. */
   readonly after?: number;
+  /** The field of a refused draft. See `WriteNotes`. */
+  readonly draft?: string | undefined;
   /** The stamp of a write that lost a conflict. */
   readonly stamp?: string;
   readonly wonBy?: string | null;
@@ -188,7 +190,7 @@ export function problemOf(
   code: string,
   message: string,
 ): StoredProblem {
-  const { number, tag, made, after, parts } = write;
+  const { number, tag, made, after, parts, draft } = write;
   return {
     id: `${number}-${tag}`,
     kind,
@@ -198,6 +200,7 @@ export function problemOf(
     at: made,
     number,
     after,
+    draft,
   };
 }
 

@@ -1,5 +1,5 @@
 import { leavesOf, valueAt } from '../../base/fields.js';
-import { isPatch } from '../../kv/machine/kv-conflicts.js';
+import { isPatch, PATCH_CREATING } from '../../kv/machine/kv-conflicts.js';
 import { fieldsOf } from '../../kv/machine/kv-fields.js';
 import { sharedEnds, textIn } from '../protocol/edits.js';
 import type { WireOperation } from '../protocol/messages.js';
@@ -9,8 +9,6 @@ import type { Store } from './store.js';
 
 /** A refused write is compared with this many earlier problems of its key. */
 const COMPARED_MAX = 64;
-
-const CREATING = 'json-merge-patch@1';
 
 /**
  * A text field writes each keystroke, and a server refuses each. One sentence must be one problem, so this returns the `added`
@@ -32,12 +30,41 @@ export function withoutDrafts(
     );
     for (const { id } of replaced) drafts.add(id);
     // Only the first keystroke creates a new record. A retry of the last one must do so in its place.
-    const creates = replaced.map(partOf).some(([, it]) => it.kind === 'merge' && it.procedure === CREATING);
-    const problem = creates ? { ...later, parts: [[key, { ...operation, procedure: CREATING }] as const] } : later;
+    const creates = replaced.map(partOf).some(([, it]) => it.kind === 'merge' && it.procedure === PATCH_CREATING);
+    const problem = creates
+      ? { ...later, parts: [[key, { ...operation, procedure: PATCH_CREATING }] as const] }
+      : later;
     refused.push(problem);
     return problem;
   });
   return { problems: problems.filter(({ id }) => !drafts.has(id)), drafts: [...drafts] };
+}
+
+/**
+ * The IDs of the refused drafts whose fields a later draft has set, which a state with the mark `number` has accepted. Whoever
+ * types 120 beside a hook that wants at least 10 has no problem with the 1. `added` are the new problems of that state.
+ */
+export function correctedDrafts(store: Store, added: readonly StoredProblem[], number: number): readonly string[] {
+  const { outbox, meta, problems } = store;
+  if (added.length + problems.size === 0) return [];
+  const unaccepted = new Set(added.map((it) => it.number));
+  // By key and field, the number of the last accepted draft.
+  const accepted = new Map<string, Map<string, number>>();
+  for (const { number: at, draft, parts } of outbox.after(meta.mark, Math.max(number - meta.mark, 0))) {
+    const key = parts[0]?.[0];
+    if (draft === undefined || key === undefined || at > number || unaccepted.has(at) || outbox.isRefused(at)) continue;
+    accepted.set(key, (accepted.get(key) ?? new Map()).set(fieldOf(draft), at));
+  }
+
+  const isCorrected = (it: StoredProblem): boolean =>
+    isSingleRefusal(it) && (accepted.get(partOf(it)[0])?.get(fieldOf(it.draft)) ?? 0) > (it.number ?? 0);
+  const listed = [...accepted.keys()].flatMap((key) => problems.on(key));
+  return [...listed, ...added].filter(isCorrected).map(({ id }) => id);
+}
+
+/** A draft that creates its record has the same field as one that does not. */
+function fieldOf(draft = ''): string {
+  return draft.replace(/\+$/, '');
 }
 
 function isSingleRefusal({ kind, parts }: StoredProblem): boolean {

@@ -1,7 +1,8 @@
 import { type ListedLoss, OUT_OF_ORDER, type StateEnd, type Welcome, type WireConflict } from '../protocol/messages.js';
 import { settledOf } from './meta.js';
+import { contextsIn } from './patch-context.js';
 import { isDismissal, problemOf, type StoredProblem } from './problem-list.js';
-import { withoutDrafts } from './refused-drafts.js';
+import { correctedDrafts, withoutDrafts } from './refused-drafts.js';
 import type { Store } from './store.js';
 import { REMEMBERED_MAX, writersOf } from './writers.js';
 
@@ -37,7 +38,8 @@ export function problemChanges(
     store,
     added.filter(({ parts }) => !isDismissal(parts)),
   );
-  const ended = new Set([...drafts, ...ends.flatMap(({ retracted = [] }) => retracted)]);
+  const corrected = correctedDrafts(store, added, ends.at(-1)?.mark.number ?? 0);
+  const ended = new Set([...drafts, ...corrected, ...ends.flatMap(({ retracted = [] }) => retracted)]);
   const revised = ends
     .flatMap(({ revised = [] }) => revised)
     .flatMap(([id, fields]) => {
@@ -59,7 +61,9 @@ export function problemsOfState(
 ): StoredProblem[] {
   const { meta } = store;
   const { mark, time } = end;
-  const problems = [...refusals(store, end), ...ownLosses(store, lost).map(lossOf)];
+  const withContext = contextsIn(store.outbox);
+  const losses = ownLosses(store, lost).map((it) => lossOf({ ...it, operation: withContext(it.key, it.operation) }));
+  const problems = [...refusals(store, end), ...losses];
   const gone = Math.min(meta.mark, meta.trimmed) - Math.max(mark.number, meta.first - 1);
   // The writes before `first` are not sent again, and a server without a later mark may lack them too.
   const former = coverage === 'rewound' && mark.number === 0 ? meta.first - 1 : 0;

@@ -24,6 +24,7 @@ import { type Doubt, doubtOfCopy, expiredAt, renewed } from './identity.js';
 import type { Link, Session } from './link.js';
 import { randomHex, settledOf } from './meta.js';
 import { type QueuedWrite, withStable } from './outbox.js';
+import { withoutContext } from './patch-context.js';
 import type { ServerClock } from './server-clock.js';
 import type { Store } from './store.js';
 import { lastWriterOf, namedWriters } from './writers.js';
@@ -339,7 +340,7 @@ export class SyncSession implements Session {
       if (room <= 0) break;
       const { number, tag, after, seen, had, edits, covers, settles } = write;
       // A server that has not heard of a refusal would accept the write, which the application may have repeated since.
-      const parts = outbox.isRefused(number) ? [] : write.parts;
+      const parts = outbox.isRefused(number) ? [] : write.parts.map(withoutContext);
       const again = number <= meta.confirmed ? { again: true as const } : {};
       const at = Math.max(write.at, 0);
       writes.push({

@@ -2,6 +2,7 @@ import { sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import type { Reading } from '../../base/state-machine.js';
+import { fittedPatch } from '../../kv/machine/json-forms.js';
 import { KvFolding } from '../../kv/machine/kv-folding.js';
 import type { KvOperation } from '../../kv/machine/kv-operation.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
@@ -9,6 +10,7 @@ import type { Entry } from '../protocol/messages.js';
 import { fromData, fromWire, isUnder } from '../protocol/values.js';
 import { isLoaded } from './meta.js';
 import type { Pages, Range } from './pages.js';
+import type { WirePatch } from './patch-context.js';
 import { countUpTo, type PendingPart, type Preview } from './pending-keys.js';
 import type { Store } from './store.js';
 
@@ -162,7 +164,9 @@ export class View {
       preview.expiresAt = Math.min(preview.expiresAt, shown?.expiresAt ?? Number.POSITIVE_INFINITY);
       return { value: shown?.value, lacks: null };
     });
-    preview.folding.apply({ ...operation, exact: true }, this.now, readings);
+    const { form } = wire as WirePatch;
+    const value = form ? fittedPatch(operation.value, form, preview.folding.value()) : operation.value;
+    preview.folding.apply({ ...operation, value, exact: true }, this.now, readings);
   }
 }
 

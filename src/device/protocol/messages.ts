@@ -1,4 +1,5 @@
 import type { BaristaError } from '../../base/errors.js';
+import type { Form } from '../../kv/machine/json-forms.js';
 
 /* The messages between a device and a server, as JSON (docs/internals/protocol/devices.md). */
 
@@ -24,7 +25,19 @@ export type WireOperation =
       /** False expects an absent key. */
       readonly expects?: Data | false;
       readonly reads?: readonly string[];
+      /** The form that a patch saves. A server of an earlier release ignores it. */
+      readonly form?: Form | undefined;
+      /** It is never sent. See `PatchContext`. */
+      readonly context?: PatchContext | undefined;
     };
+
+/** What a device remembers of a patch, so that a retry makes no fragment of a record or object that has been removed. */
+export interface PatchContext {
+  /** True if a retry may create the record from the patch's `form`. */
+  readonly mayCreate?: boolean;
+  /** By JSON Pointer, the number of members of each object that the patch names only in part. */
+  readonly sizes?: Readonly<Record<string, number>>;
+}
 
 /** One operation of a write. `saw` is the `time` of the entry that the device had; 0 if it had none. */
 export type Part = readonly [key: string, operation: WireOperation, saw: number];
@@ -32,10 +45,14 @@ export type Part = readonly [key: string, operation: WireOperation, saw: number]
 /** A writer of a device, and the number of its first write. It has the writes before those of the next. */
 export type Writer = readonly [name: string, first: number];
 
-/** Says which fields of a put or patch its user has edited: those that differ from what the device showed. */
+/** Says which fields of a put or whole form its user has edited: those that differ from what the device showed. */
 export interface PartEdit {
   /** The positions of the other fields. The fields of a patch are its leaves, and those of a put are `paths`. */
   readonly repeated: readonly number[];
+  /** Set if a patch names every field that the device showed. Release 0.7.0 omits it, and has `repeated` for any patch. */
+  readonly isWholeForm?: boolean;
+  /** Set if a form overwrites a change that arrived while it was open. `had` then has the values that it opened with. */
+  readonly isStale?: boolean;
   /** The fields in which a put differs from the device's state, or from what it showed. */
   readonly paths?: readonly (readonly string[])[];
 }

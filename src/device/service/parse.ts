@@ -1,9 +1,11 @@
-import { isWellFormed } from '../../base/byte-codec.js';
+import { bytesOf, isWellFormed } from '../../base/byte-codec.js';
 import { checkKey } from '../../base/checks.js';
 import { DEVICE_ID, WRITER_DIGITS } from '../../base/device-id.js';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import { BATCH_PARTS_MAX, DEFAULT_LIMITS, ORIGINS_MAX } from '../../base/limits.js';
+import { objectIn } from '../../kv/machine/json-fields.js';
+import { FORM_FIELDS_MAX } from '../../kv/machine/json-forms.js';
 import { DEPTH_MAX } from '../../kv/machine/json-text.js';
 import { edited, textIn } from '../protocol/edits.js';
 import {
@@ -73,6 +75,8 @@ const isBoolean: Check = (value) => typeof value === 'boolean';
 const isBase64: Check = (value) =>
   typeof value === 'string' && value.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(value);
 const isData: Check = (value) => (typeof value === 'string' ? isWellFormed(value) : tuple(isBase64)(value));
+const isObjectJson: Check = (value) =>
+  typeof value === 'string' && isWellFormed(value) && objectIn(bytesOf(value)) === value;
 const isPrefix: Check = (value) => value === '' || (typeof value === 'string' && checkKey(value) === null);
 const isOrigin: Check = (value) => typeof value === 'string' && value.length <= 300 && /.#\d{1,16}$/su.test(value);
 const isTag = integer(2 ** 32 - 1);
@@ -91,6 +95,7 @@ const OPERATION = kinds({
     procedure: text(256),
     expects: optional(or(false, isData)),
     reads: optional(list(text(), BATCH_PARTS_MAX)),
+    form: optional(object({ edited: isObjectJson, whole: optional(list(text(), FORM_FIELDS_MAX)) })),
   },
 } satisfies Record<WireOperation['kind'], Fields>);
 

@@ -1,9 +1,9 @@
 import { bytesOf } from '../../base/byte-codec.js';
 import { deviceOfClient } from '../../base/device-id.js';
 import { hasField, leavesOf, pointerOf } from '../../base/fields.js';
-import { isRefused } from '../../base/outcome.js';
+import type { Listed } from '../../kv/core/conflicts/conflict-index.js';
 import {
-  ADDED,
+  type Entry,
   entriesIn,
   hashOfPointer,
   nameOfForm,
@@ -12,32 +12,20 @@ import {
 } from '../../kv/core/conflicts/repeats.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
 import { nameStamp } from '../../kv/core/model/write.js';
-import type { DeviceBatch } from '../../kv/core/reads/unseen-changes.js';
-import type { Claimed } from '../../kv/feed/feed.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
 import { differencesOf, digestAt, editOf } from '../../kv/machine/kv-edits.js';
 import { fieldsIn } from '../../kv/machine/kv-fields.js';
-import { documentOf, type FieldFate, type UnseenFields, type Written } from './unseen-fields.js';
+import type { Arrival } from './arrival.js';
+import { documentOf, type FieldFate, type Written } from './unseen-fields.js';
 
 /* Makes the records that tell the edits of a losing write from the fields that it only repeats (repeats.ts). */
 
-/** An entry that `replaces` another takes over its fields, and is omitted if the record lacks that one. */
-export type Entries = readonly (readonly [name: string, pointers: readonly string[], replaces?: string])[];
+export type Entries = readonly Entry[];
 type Part = BatchPart<KvOperation>;
-
-/** A device's put that meets writes which the device had not seen. */
-interface Subject {
-  readonly losses: Claimed['losses'];
-  readonly batch: DeviceBatch<KvOperation>;
-  readonly key: string;
-  readonly put: KvOperation;
-  readonly written: readonly Written[];
-}
 
 /** A record has the entries of this many writes. The oldest go first. */
 const ENTRIES_MAX = 64;
-const ADDED_MAX = 256;
 const RECORD_BYTES_MAX = 32 * 1024;
 /** It outlasts the conflicts that it explains, which are kept for 30 days after their compaction. */
 const RECORD_TTL_MS = 90 * 86_400_000;
@@ -55,28 +43,25 @@ export function entriesOfPatch(applied: readonly Written[], fateOf: (it: Written
 }
 
 /** The entry for a form on an absent record, which is logged with the fields that it repeats. */
-export function entriesOfForm(
-  { client }: DeviceBatch<KvOperation>,
-  form: KvOperation,
-  written: readonly Written[],
-): Entries {
+export function entriesOfForm({ batch: { client } }: Arrival, form: KvOperation, written: readonly Written[]): Entries {
   const edit = written.filter(({ isRepeat }) => !isRepeat).map(({ field }) => pointerOf(field.path));
   return edit.length === 0 || edit.length === written.length ? [] : [[nameOfForm(client, editOf(form)), edit]];
 }
 
 /** The entries for the writes of others that a put overwrites. */
-export function entriesOfPut({ losses, batch, key, put, written }: Subject, unseen: UnseenFields): Entries {
+export function entriesOfPut(arrival: Arrival, { key, operation: put }: Part, written: readonly Written[]): Entries {
+  const { state, batch } = arrival;
+  const unseen = arrival.unseenOn(key);
   const own = documentOf(put, put);
   const repeats = written.flatMap(({ field, had }) =>
     unseen.of(put, field, had).repeaters.map((write) => [nameStamp(write), [pointerOf(field.path)]] as const),
   );
 
   // A patch that has lost some fields before now loses the others.
-  const open = losses
-    .on(key)
-    .filter(({ lost }) => !batch.saw.seen.includes(lost.stamp) && lost.client !== batch.client);
+  const isUnseen = ({ lost }: Listed): boolean => !batch.saw.seen.includes(lost.stamp) && lost.client !== batch.client;
+  const open = state.losses.on(key).filter(isUnseen);
   const patches = open.slice(-ENTRIES_MAX / 2).flatMap((listed) => {
-    const fields = leavesOf(editOf(losses.operationOf(listed)));
+    const fields = leavesOf(editOf(state.losses.operationOf(listed)));
     const lost = fields.filter((it) => !hasField(own, it)).map(({ path }) => pointerOf(path));
     return fields.length < 2 ? [] : [[nameOfLoss(listed.lost.stamp), lost] as const];
   });
@@ -95,13 +80,12 @@ export function entriesOfPut({ losses, batch, key, put, written }: Subject, unse
  * The entries for a put that may be overruled: its edit, with the fields that its device has lost without knowing it. The put
  * repeats those, and takes them over from their conflicts.
  */
-export function entriesOfOverruled({ losses, batch: { client, saw }, key, put, written }: Subject): Entries {
-  const unheard = losses
-    .lostOn(deviceOfClient(client), key)
-    .filter(
-      ({ lost, winner, rule }) =>
-        rule === 'overwritten' && !(saw.seen.includes(lost.stamp) && winner && saw.seen.includes(winner.stamp)),
-    );
+export function entriesOfOverruled({ state, batch }: Arrival, put: Part, written: readonly Written[]): Entries {
+  const { losses } = state;
+  const { client, saw } = batch;
+  const isUnheard = ({ lost, winner, rule }: Listed): boolean =>
+    rule === 'overwritten' && !(saw.seen.includes(lost.stamp) && winner && saw.seen.includes(winner.stamp));
+  const unheard = losses.lostOn(deviceOfClient(client), put.key).filter(isUnheard);
   // The fields that the device names include those of its pending writes.
   const inState = unheard.filter(({ lost }) => saw.seen.includes(lost.stamp));
   const edit = [
@@ -111,7 +95,7 @@ export function entriesOfOverruled({ losses, batch: { client, saw }, key, put, w
   const patches = unheard.filter((it) => kvMachine.isPatch(losses.operationOf(it)));
   return [
     ...patches.slice(-ENTRIES_MAX / 2).map(({ lost }) => [nameStamp(lost.stamp), edit] as const),
-    [nameOfForm(client, documentOf(put, put)), edit],
+    [nameOfForm(client, documentOf(put.operation, put.operation)), edit],
   ];
 }
 
@@ -120,24 +104,19 @@ export function entriesOfOverruled({ losses, batch: { client, saw }, key, put, w
  * limit is left out, and its conflicts then name all fields that differ.
  */
 export function recordParts(
-  { state, now, batch }: { readonly state: Claimed; readonly now: number; readonly batch: DeviceBatch<KvOperation> },
+  { state, now, batch }: Arrival,
   verdicts: readonly (Part & { readonly repeats?: Entries })[],
 ): readonly Part[] {
   const parts: Part[] = [];
   for (const { key: subject, repeats = [] } of verdicts) {
     if (repeats.length === 0 || state.utc(now) === null) continue;
     const key = repeatsKeyOf(subject, batch.client);
-    const found = state.read(key, state.entryOf(key), now);
-    const entries = new Map(found === null || isRefused(found) ? [] : entriesIn(fieldsIn(found.value)));
+    const found = state.find(key, now);
+    const entries = new Map(found ? entriesIn(fieldsIn(found.value)) : []);
 
     const before = textOf(entries);
-    for (const [name, pointers, replaces] of repeats) {
-      const taken = replaces === undefined ? [] : entries.get(replaces);
-      if (taken === undefined) continue;
-      if (replaces !== undefined) entries.delete(replaces);
-      const all = [...(entries.get(name) ?? []), ...taken, ...pointers.map(hashOfPointer)];
-      entries.set(name, name === ADDED ? all.slice(-ADDED_MAX) : all);
-    }
+    for (const [name, pointers] of repeats)
+      entries.set(name, [...(entries.get(name) ?? []), ...pointers.map(hashOfPointer)]);
     const text = textOf(entries);
     const part = { key, operation: { kind: 'put', value: bytesOf(text), ttlMs: RECORD_TTL_MS } } as const;
     const fits = part.operation.value.length <= RECORD_BYTES_MAX && checkParts([...verdicts, ...parts, part]) === null;

@@ -1,11 +1,15 @@
-import { type Field, type Fields, leavesOf, pointerOf, valueAt } from '../../base/fields.js';
+import { type Field, type Fields, leavesOf, pathsAbove, pointerOf, valueAt } from '../../base/fields.js';
+import { appendTo } from '../../base/list-map.js';
 import { knows } from '../../kv/core/keys/causality.js';
 import type { Write } from '../../kv/core/model/write.js';
 import type { UnseenChange, UnseenCursor, UnseenPage } from '../../kv/core/reads/unseen-changes.js';
+import { namesAll } from '../../kv/machine/json-forms.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
+import { PATCH_EXISTING } from '../../kv/machine/kv-conflicts.js';
 import { digestAt, documentFor, editOf, NO_FIELD, NO_PARENT } from '../../kv/machine/kv-edits.js';
 
-type Change = UnseenChange<KvOperation>;
+/** `isMeant`: its writer means each field that it sets, even one that had this value already. */
+type Change = UnseenChange<KvOperation> & { readonly isMeant: boolean };
 
 /** An earlier write that repeats a field is followed by a later one, which has overwritten it knowingly. */
 const REPEATERS_MAX = 4;
@@ -14,7 +18,7 @@ const REPEATERS_MAX = 4;
 export interface Written {
   readonly field: Field;
   readonly had: number | undefined;
-  /** True if the device showed this value, so that the field is no part of the edit. */
+  /** True if a put or a whole form has the value that the device showed, so that the field is no part of the edit. */
   readonly isRepeat: boolean;
 }
 
@@ -29,26 +33,27 @@ export class FieldFate {
   /** The put or delete that has removed the field or its object, if nothing has set it since. */
   removal: Write<KvOperation> | null = null;
   isChangedByDevice = false;
+  /** That of the field's value, if it is known. */
+  digest: number | undefined;
   /** The number of changes that were examined. */
   position = 0;
   readonly #had: number | undefined;
-  #digest: number | undefined;
   readonly #own = new Set<number>();
 
   /** `had` is the digest of the field in the device's state, if that is known. */
   constructor(had: number | undefined) {
     this.#had = had;
-    this.#digest = had;
+    this.digest = had;
   }
 
   /** Follows a change that gives the field the digest `next`. */
-  add({ operation, write, isOwn, made, followsGap }: Change, next: number): void {
-    const digest = this.#digest;
+  add({ operation, write, isOwn, made, isMeant }: Change, next: number): void {
+    const digest = this.digest;
     const before = this.holder;
     const isWhole = kvMachine.isBlind(operation);
     // In doubt, a patch has changed the field, and a put has not. The put is then listed as overwritten.
     const differs = digest === undefined ? !isWhole : next !== digest && !(digest === NO_PARENT && next === NO_FIELD);
-    this.#digest = next;
+    this.digest = next;
     this.holder = isOwn ? null : write;
     // A field that the device lacked too was not removed, but is new.
     const isRemoved = operation.kind === 'delete' || (next <= NO_FIELD && next < (this.#had ?? digest ?? NO_PARENT));
@@ -61,9 +66,7 @@ export class FieldFate {
       return;
     }
 
-    // Whoever blocks a card that is still blocked means it, unlike a form that repeats a field. And a backend that puts
-    // back what it has read during an upload may repeat an earlier draft.
-    const isMeant = followsGap || operation.kind === 'delete' || 'member' in operation;
+    // A backend that puts back what it has read during an upload may repeat an earlier draft.
     const isChanged = this.changedAt > 0 || isMeant || (differs && !this.#own.has(next));
     if (isChanged) this.changedAt = Math.max(this.changedAt, made);
     // A put that undoes a change which its writer had not seen has only repeated the field.
@@ -83,7 +86,6 @@ export class UnseenFields {
   readonly madeByOthers: number[] = [];
   readonly acceptedOwn: number[] = [];
   lastMadeByOthers = 0;
-  firstOfOthers: Write<KvOperation> | null = null;
   /** The last put, delete or total of another client. */
   lastWhole: Change | null = null;
   readonly #changes: Change[] = [];
@@ -93,23 +95,23 @@ export class UnseenFields {
   readonly #reaching = new Map<string, number[]>();
   readonly #fates = new Map<string, FieldFate>();
 
-  add({ changes, cursor }: UnseenPage<KvOperation>): void {
+  /** `record` returns the fields of the key's value. */
+  add({ changes, cursor }: UnseenPage<KvOperation>, record: () => Fields | undefined): void {
     this.cursor = cursor;
-    for (const change of changes) {
+    for (const unseen of changes) {
+      const change = { isMeant: !unseen.isOwn && (unseen.followsGap || isMeant(unseen.operation, record)), ...unseen };
       const position = this.#changes.push(change) - 1;
       if (change.isOwn) this.acceptedOwn.push(change.write?.acceptTime ?? 0);
       else {
         this.madeByOthers.push(change.made);
-        this.firstOfOthers ??= change.write;
         this.lastMadeByOthers = Math.max(this.lastMadeByOthers, change.made);
         if (kvMachine.isBlind(change.operation)) this.lastWhole = change;
       }
-      for (const { path } of kvMachine.isBlind(change.operation)
-        ? [{ path: [] }]
-        : leavesOf(editOf(change.operation))) {
-        append(this.#setting, pointerOf(path), position);
-        for (const pointer of pointersAbove(path)) append(this.#reaching, pointer, position);
-      }
+      const paths = kvMachine.isBlind(change.operation)
+        ? [[]]
+        : leavesOf(editOf(change.operation)).map((it) => it.path);
+      for (const path of paths) appendTo(this.#setting, pointerOf(path), position);
+      for (const it of new Set(paths.flatMap(pathsAbove).map(pointerOf))) appendTo(this.#reaching, it, position);
     }
   }
 
@@ -120,10 +122,8 @@ export class UnseenFields {
     const fate = this.#fates.get(name) ?? new FieldFate(had);
     this.#fates.set(name, fate);
 
-    const lists = [
-      this.#reaching.get(pointer),
-      ...[pointer, ...pointersAbove(field.path)].map((it) => this.#setting.get(it)),
-    ];
+    const setters = [...pathsAbove(field.path), field.path].map((it) => this.#setting.get(pointerOf(it)));
+    const lists = [this.#reaching.get(pointer), ...setters];
     const positions = lists.flatMap((list = []) => list.slice(list.findLastIndex((it) => it < fate.position) + 1));
     for (const position of positions.sort((a, b) => a - b)) {
       const change = this.#changes[position] as Change;
@@ -141,12 +141,11 @@ export function documentOf(edit: KvOperation, blind: KvOperation | undefined): F
   return blind !== undefined && 'value' in blind ? documentFor(edit, blind, () => blind.value) : undefined;
 }
 
-function pointersAbove(path: readonly string[]): readonly string[] {
-  return path.map((_, length) => pointerOf(path.slice(0, length)));
-}
-
-function append(lists: Map<string, number[]>, pointer: string, position: number): void {
-  const list = lists.get(pointer) ?? [];
-  if (list.at(-1) !== position) list.push(position);
-  lists.set(pointer, list);
+/**
+ * Whoever locks a gate that is still locked means it. But a put, or a patch that could create the whole record, may be a form
+ * that only repeats most fields.
+ */
+function isMeant(operation: KvOperation, record: () => Fields | undefined): boolean {
+  if (operation.kind !== 'merge') return !('value' in operation);
+  return operation.procedure === PATCH_EXISTING || !namesAll(editOf(operation), record());
 }

@@ -73,6 +73,16 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
 
     const isWhole = (value: unknown): value is Order => typeof (value as Order | null)?.drink === 'string';
 
+    test('save only the difference of a form, and return the changes that this overwrites', async () => {
+      const [hers, his] = [a, a].map(({ sessions }) => sessions.session().collection('form/', json<Order>()));
+      await hers.put('1', ristretto);
+      await his.merge('1', { drink: 'lungo' });
+      expect(await hers.save('1', ristretto, ristretto)).toBeNull();
+      expect(await hers.save('1', ristretto, { ...ristretto, shots: 3 })).not.toHaveProperty('overwritten');
+      const write = await hers.save('1', ristretto, { ...ristretto, drink: 'tea' }, { timeoutMs: 60_000 });
+      expect([write.overwritten, await hers.get('1')]).toEqual([{ drink: 'lungo' }, { drink: 'tea', shots: 3 }]);
+    });
+
     test('leave a deleted value deleted if a merge has create: false', async () => {
       const session = b.sessions.session();
       const hers = a.sessions.session().collection('patched/', json(isWhole));

@@ -74,6 +74,7 @@ const COLLECTION: Gives<Collection<string>> = {
   putIfAbsent: 'write',
   delete: 'write',
   merge: 'write',
+  save: null,
   watch: 'watch',
   conflicts: 'conflicts',
   history: null,

@@ -13,6 +13,15 @@ const writesTo = (store) => `{
   await items.merge('1', { owner: 'ana', size: null, table: null }, { create: false });
   await items.merge('1', { at: new Date() });
   await items.merge('1', item, 'first-wins@1');
+  await (await items.save('1', item, { ...item, count: 2 }, { always: ['owner'], whole: ['size', '/a/b'] }))?.stable();
+  await (await ${store}.batch([items.part.save('1', undefined, tea), items.part.delete('2')]))?.stable();
+  await (await ${store}.batch([items.part.delete('2')])).stable();
+  // @ts-expect-error
+  await (await ${store}.batch([items.part.save('1', item, item)])).stable();
+  // @ts-expect-error
+  await items.save('1', item, item, { always: ['onwer'] });
+  // @ts-expect-error
+  await items.save('1', item, { ...item, count: 'two' });
   // @ts-expect-error
   await items.put('1', { owner: null });
   // @ts-expect-error

@@ -1,5 +1,6 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import { compareKeys, type Origin } from '../../../base/ids.js';
+import { once } from '../../../base/once.js';
 import type { Archive } from '../bases/archive.js';
 import { hasRecordedPredecessor, replaces } from '../keys/causality.js';
 import { type ValueUnder, writeAt } from '../keys/key-history.js';
@@ -18,7 +19,7 @@ import { writesIn } from './field-losses.js';
 import { type Ledger, supersedes } from './ledger.js';
 import { conflictOf, findLosers, retractedBy, withInputs } from './losers.js';
 import { type KeyEvidence, type LostFields, lostFieldsOf } from './lost-fields.js';
-import { patchNotesOn, repeatsOn } from './repeats.js';
+import { repeatsOn } from './repeats.js';
 import { tailOf } from './tail.js';
 
 /** The most keys that wait to be judged. Beyond it, they are found again by a walk through the log. */
@@ -449,11 +450,10 @@ export class ConflictIndex<Op, Value> {
       log.get({ key, ...lost.stamp }) === undefined && log.ledger.find(key, lost.stamp) === undefined;
     const tail = from > 0 && !before.some(isOfBase) ? tailOf(log, key, from, { hasConflicts: true }) : null;
     const rules = log.readsOthers(key) ? log.rulesUnder((write) => seen.includes(write)) : log.rules;
-    const notes = patchNotesOn(log, key);
     const losers =
       tail === null
-        ? findLosers(base, history, rules, { baseTime: log.baseTime, notes })
-        : findLosers(tail.base, tail.writes, rules, { allEffective: true, notes });
+        ? findLosers(base, history, rules, { baseTime: log.baseTime })
+        : findLosers(tail.base, tail.writes, rules, { allEffective: true });
     const last = tail === null ? undefined : log.storage.view(key).at(tail.start - 1);
     const isEarlier = (stamp: AcceptStamp): boolean => last !== undefined && order(stamp, last) <= 0;
     const evidence = { order, formerStamps, recordsPredecessors: log.options.recordsPredecessors };
@@ -465,14 +465,6 @@ export class ConflictIndex<Op, Value> {
       }),
     ];
   }
-}
-
-function once<T>(compute: () => T): () => T {
-  let result: { readonly value: T } | undefined;
-  return () => {
-    result ??= { value: compute() };
-    return result.value;
-  };
 }
 
 /** The order of a listing. The parts of a batch share a stamp. */

@@ -39,13 +39,30 @@ export function writesAfter<Op>(writes: KeyWrites<Op>, loser: Write<Op>, order: 
   }, []);
 }
 
+interface Search<Op, Value> {
+  readonly loser: Write<Op>;
+  readonly later: readonly Write<Op>[];
+  /** The fields that are lost so far, each with its winner. */
+  readonly lost: ReadonlyMap<Field, Write<Op> | null>;
+  readonly rules: KeyRules<Op, Value>;
+}
+
+/** What a later put, delete or patch does to a field of a loser that no write has decided yet. */
+type Effect =
+  /** It leaves the field alone, is a retry of the loser, or sets the same value unaware. A further write may take it. */
+  | 'none'
+  /** Its writer had seen the loser, or both are puts with the same value. */
+  | 'replaces'
+  /** It sets another value without having seen the loser. */
+  | 'takes';
+
 /** The fields of a put or patch that were dropped on arrival, or that `later` writes have changed without having seen it. */
 export function fieldLossesOf<Op, Value>(
   loser: Write<Op>,
   later: readonly Write<Op>[],
   rules: KeyRules<Op, Value>,
 ): readonly FieldLoss<Op>[] {
-  const { machine, order } = rules;
+  const { machine } = rules;
   const outdated = machine.outdatedOf(loser.operation);
   const own = machine.fieldsOf(outdated?.original ?? loser.operation);
   const all = [...leavesOf(own)];
@@ -54,39 +71,53 @@ export function fieldLossesOf<Op, Value>(
   const lost = new Map<Field, Write<Op> | null>();
   if (outdated?.isLoss === true) for (const field of all) if (!open.has(field)) lost.set(field, null);
 
-  const overwrites = (put: Write<Op>): boolean =>
-    machine.isBlind(loser.operation) ? knowsPut(put, loser, order) : knows(put, loser);
-  for (const write of later) {
-    const { operation } = write;
-    const isBlind = machine.isBlind(operation);
-    if (isBlind ? isOverruled(write, machine) : !machine.isPatch(operation)) continue;
-    const isOwn = deviceOfClient(write.client) === deviceOfClient(loser.client);
-    if (isOwn && !isBlind) {
-      // The writer has set the field again before it saw the winner, so the later write takes the place of this one.
-      const again = machine.fieldsOf(machine.outdatedOf(operation)?.original ?? operation);
-      for (const [field, by] of lost) if (by && !knows(write, by) && changesField(again, field)) lost.delete(field);
-    }
+  const search = { loser, later, lost, rules };
+  const competes = (it: Write<Op>): boolean =>
+    machine.isBlind(it.operation) ? !isOverruled(it, machine) : machine.isPatch(it.operation);
+  for (const write of later.filter(competes)) {
+    for (const field of setAgainBy(write, search)) lost.delete(field);
     if (open.size === 0) continue;
 
-    const isKnown = write.client === loser.client || (isBlind ? overwrites(write) : patchKnows(write, loser, rules));
-    const fields = machine.fieldsOf(operation);
-    // A trail keeps only the last of several patches of a field, and an earlier one may not have seen the loser.
-    const isInDoubt =
-      !isOwn && write.overToo?.some((it) => order(it, loser) > 0 && writeAt(later, it, order) === undefined) === true;
+    const { effectOn, isOfPuts } = effectsOf(write, search);
     for (const field of open) {
-      // A retry of the loser decides nothing.
-      if (!isBlind && (isOwn ? !changesField(fields, field) : valueAt(fields, field) === undefined)) continue;
-      if ((!isKnown || isInDoubt) && !hasField(fields, field)) lost.set(field, write);
-      if (isBlind || isKnown || lost.has(field)) open.delete(field);
+      const effect = effectOn(field);
+      if (effect === 'takes') lost.set(field, write);
+      if (effect !== 'none') open.delete(field);
     }
-    if (!isBlind || isKnown || machine.isPatch(loser.operation)) continue;
-    for (const field of fieldsLackedBy(own, fields)) {
+    for (const field of isOfPuts ? fieldsLackedBy(own, machine.fieldsOf(write.operation)) : []) {
       all.push(field);
       lost.set(field, write);
     }
   }
   if (later.length >= SEARCHED_MAX) for (const field of open) lost.set(field, later.at(-1) ?? null);
   return all.flatMap((field) => (lost.has(field) ? { field, by: lost.get(field) ?? null } : []));
+}
+
+/** `isOfPuts` is true if two puts compete, so that the loser also loses the absence of the other's fields. */
+function effectsOf<Op, Value>(write: Write<Op>, { loser, later, rules }: Search<Op, Value>) {
+  const { machine, order } = rules;
+  const isBlind = machine.isBlind(write.operation);
+  const isOwn = deviceOfClient(write.client) === deviceOfClient(loser.client);
+  const overwrites = machine.isBlind(loser.operation) ? knowsPut : knows;
+  const isKnown =
+    write.client === loser.client || (isBlind ? overwrites(write, loser, order) : patchKnows(write, loser, rules));
+  const isOfPuts = isBlind && !isKnown && !machine.isPatch(loser.operation);
+  // A trail keeps only the last of several patches of a field, and an earlier one may not have seen the loser.
+  const isInDoubt = !isOwn && write.overToo?.some((it) => order(it, loser) > 0 && !writeAt(later, it, order)) === true;
+  const fields = machine.fieldsOf(write.operation);
+  const effectOn = (field: Field): Effect => {
+    if (!isBlind && (isOwn ? !changesField(fields, field) : valueAt(fields, field) === undefined)) return 'none';
+    if ((!isKnown || isInDoubt) && !hasField(fields, field)) return 'takes';
+    return isKnown || isOfPuts ? 'replaces' : 'none';
+  };
+  return { effectOn, isOfPuts };
+}
+
+/** The lost fields that the loser's device has patched again before it saw their winners. That patch takes its place. */
+function setAgainBy<Op, Value>(write: Write<Op>, { loser, lost, rules: { machine } }: Search<Op, Value>): Field[] {
+  if (machine.isBlind(write.operation) || deviceOfClient(write.client) !== deviceOfClient(loser.client)) return [];
+  const again = machine.fieldsOf(machine.outdatedOf(write.operation)?.original ?? write.operation);
+  return [...lost].flatMap(([field, by]) => (by && !knows(write, by) && changesField(again, field) ? field : []));
 }
 
 /** The fields that only the `other` document has, as absent ones. A put may have removed them. */

@@ -7,7 +7,7 @@ import type { Conflict } from '../messages/conflict.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { type AcceptStamp, nameStamp, type Write } from '../model/write.js';
 import { fieldLossesOf, fieldsLackedBy, type KeyWrites, writesAfter } from './field-losses.js';
-import { isAmong, nameOfForm, nameOfLoss, type Repeats, recordedEdit, UNSEEN } from './repeats.js';
+import { isAmong, nameOfForm, nameOfLoss, type Repeats } from './repeats.js';
 
 /** The maximum total length of the names of a conflict's fields. */
 const NAMES_LENGTH_MAX = 16 * 1024;
@@ -85,16 +85,16 @@ export function lostFieldsOf<Op, Value>(
       : traced.has(pointerOf(field.path)) || isAmong(recorded, field);
 
   const repeated = repeats.get(nameStamp(lost.stamp));
-  const edit = isPatch ? form : recordedEdit(repeats, lost.client, own);
+  const edit = isPatch ? form : undefined;
   const again = setAgain(conflict, logged, later, evidence, rules);
   const isEdit = (field: Field): boolean =>
-    (edit === undefined || [edit, form, isPatch ? undefined : repeats.get(UNSEEN)].some((it) => isAmong(it, field))) &&
+    (edit === undefined || isAmong(edit, field)) &&
     !isAmong(repeated, field) &&
     !again.some((patch) => changesField(patch, field));
   const isByItself = winner?.client === lost.client && !isOnArrival && isDeviceClient(lost.client);
   const taken = isByItself ? [] : all.filter((field) => isTaken(field) && isEdit(field));
   const fields = namesOf(taken.filter((field) => typeof current !== 'object' || !hasField(current, field)));
-  const hasEdit = !(isRecorded && recorded.pointers.length === 0) && edit?.pointers.length !== 0;
+  const hasEdit = !(isRecorded && recorded.pointers.length === 0);
   const mayHideUpdate = !isPatch && !isByPatch && hasEdit && all.every((field) => hasField(document, field));
   const isMoot = rule === 'overwritten' && taken.length === 0 && !mayHideUpdate;
   const takenBy = isTraced ? losses.flatMap(({ by }) => by ?? []) : (recorded?.stamps ?? []);

@@ -2,6 +2,7 @@ import { deviceOfClient, isDeviceClient } from '../../../base/device-id.js';
 import { leavesOf, pointerOf } from '../../../base/fields.js';
 import type { Outdated } from '../../../base/state-machine.js';
 import { madeOf } from '../keys/overruling.js';
+import type { Fate } from '../messages/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import type { Write } from '../model/write.js';
 
@@ -24,7 +25,7 @@ export class Drafts<Op, Value> {
   }
 
   /** True if the device had set each dropped field again before the write was accepted, and so before it knew of the loss. */
-  has(write: Write<Op>, { dropped }: Outdated<Op>): boolean {
+  has(write: Write<Op>, { dropped }: Pick<Outdated<Op>, 'dropped'>): boolean {
     const { editOf, outdatedOf } = this.#rules.machine;
     for (const later of this.#added.splice(0)) {
       for (const { path } of leavesOf(editOf(outdatedOf(later.operation)?.original ?? later.operation)))
@@ -37,6 +38,12 @@ export class Drafts<Op, Value> {
       return path.length > 1 && isReplaced(path.slice(0, -1));
     };
     return dropped.length > 0 && dropped.every(({ path }) => isReplaced(path));
+  }
+
+  /** Like `has`, for a patch that has found no record because nobody has written one. */
+  hasWithoutRecord(write: Write<Op>, fate: Fate): boolean {
+    if (fate.kind !== 'no-effect' || fate.rule !== 'inapplicable' || fate.by !== null) return false;
+    return this.has(write, { dropped: leavesOf(this.#rules.machine.editOf(write.operation)) });
   }
 }
 

@@ -1,11 +1,11 @@
 import { deviceOfClient, MARK_KEYS } from '../../../base/device-id.js';
-import { type Field, type Fields, leavesOf, pointerOf } from '../../../base/fields.js';
+import { type Field, type Fields, leavesOf, pathsAbove, pointerOf } from '../../../base/fields.js';
 import { hashText } from '../../../base/hash.js';
 import type { ClientId } from '../../../base/ids.js';
 import type { Archive } from '../bases/archive.js';
 import type { ValueUnder } from '../keys/key-history.js';
 import type { KeyRules } from '../model/key-rules.js';
-import { type AcceptStamp, nameStamp, type Write } from '../model/write.js';
+import { type AcceptStamp, nameStamp } from '../model/write.js';
 
 /*
  * A put, or a session's form, has all fields, and the log does not say which of them its writer has edited. A device's
@@ -18,23 +18,14 @@ import { type AcceptStamp, nameStamp, type Write } from '../model/write.js';
  *   overwritten and compacted long before anyone settles the conflict.
  * - Under the `nameOfForm` of the device's own put, or of its form on a deleted record: the fields that it has edited.
  *
- * A server that is cut off does not know which writes will meet, and records (cut-off-records.ts):
- * - Under the `nameOfEdit` of each put: the fields that it has edited.
- * - Under the hash of a put-if-absent's form: nothing. That hash is its edit, and stands for all its fields, unless a second
- *   writer began with the same form.
- * - Under `ADDED`: the fields that patches have added, and so have not revived.
- * - Under `ISOLATED`: the writer, if it has patched the key while the server was out of touch with most members.
- * - Under `UNSEEN`: the fields in which the device may overwrite an edit that the other side has, and repeats.
+ * For example, `{"lost 17@office#1":{"k3x9":1}}` says that the write `17@office#1` has lost the field with the hash `k3x9`.
+ * Release 0.7.0 stored further entries, which nothing looks up. They expire with their record.
  *
  * The name of a field may be personal data, and the record outlasts an erasure of its key. So it has only their hashes.
  */
 
 /** The prefix of the records. It lies among the marks. */
 export const REPEATS_KEYS = `${MARK_KEYS}fields/`;
-
-export const ADDED = 'added';
-export const ISOLATED = 'isolated';
-export const UNSEEN = 'unseen';
 
 /** What the records of a key say under one name. */
 export interface Repeat {
@@ -45,9 +36,10 @@ export interface Repeat {
   readonly writers: readonly string[];
 }
 
+export type Entry = readonly [name: string, pointers: readonly string[]];
 export type Repeats = ReadonlyMap<string, Repeat>;
 
-export interface RepeatsLog<Op, Value> {
+interface RepeatsLog<Op, Value> {
   readonly archive: Pick<Archive<Op>, 'walk'>;
   readonly rules: KeyRules<Op, Value>;
   read(key: string): ValueUnder<Op, Value>;
@@ -71,61 +63,22 @@ export function nameOfForm(client: ClientId, fields: Fields | undefined): string
   return `${deviceOfClient(client)} ${hashText(JSON.stringify(leavesOf(fields)))}`;
 }
 
-export function nameOfEdit(client: ClientId, fields: Fields | undefined): string {
-  return `edit ${nameOfForm(client, fields)}`;
-}
-
-/** The recorded edit of a put or put-if-absent; undefined if any field may be part of it. */
-export function recordedEdit(repeats: Repeats, client: ClientId, fields: Fields): Repeat | undefined {
-  const edit = repeats.size === 0 ? undefined : repeats.get(nameOfEdit(client, fields));
-  if (edit === undefined || edit.pointers.some((it) => repeats.get(it)?.stamps.length === 1)) return undefined;
-  return { ...edit, pointers: edit.pointers.filter((it) => !repeats.has(it)) };
-}
-
-/** Stands for a field of one patch in the entry `ADDED`. */
-export function additionOf(patch: Pick<Write<never>, 'client' | 'clientTime'>, { path }: Pick<Field, 'path'>): string {
-  return `${patch.client} ${patch.clientTime} ${pointerOf(path)}`;
-}
-
 export function hashOfPointer(pointer: string): string {
   return hashText(pointer).toString(36);
 }
 
 /** True if the entry names the field, or an object that contains it. */
 export function isAmong(entry: Repeat | undefined, { path }: Field): boolean {
-  const names = (length: number): boolean =>
-    entry?.pointers.includes(hashOfPointer(pointerOf(path.slice(0, length)))) === true;
-  return names(0) || path.some((_, at) => names(at + 1));
-}
-
-/** What the records say about the patches of a key. */
-export interface PatchNotes {
-  /** True if the device did not have this field of its patch. */
-  isAdded(patch: Write<unknown>, field: Field): boolean;
-  /** True if the patch's writer has edited the key at a server that was out of touch with most members. */
-  wasIsolated(patch: Write<unknown>): boolean;
-}
-
-/** Few patches are in question, so the records are read on demand. */
-export function patchNotesOn<Op, Value>(log: RepeatsLog<Op, Value>, key: string): PatchNotes {
-  let repeats: Repeats | undefined;
-  const has = (name: string, text: string): boolean => {
-    repeats ??= repeatsOn(log, key);
-    return repeats.get(name)?.pointers.includes(hashOfPointer(text)) === true;
-  };
-  return {
-    isAdded: (patch, field) => has(ADDED, additionOf(patch, field)),
-    wasIsolated: ({ client }) => has(ISOLATED, client),
-  };
+  return (
+    entry !== undefined &&
+    [...pathsAbove(path), path].some((it) => entry.pointers.includes(hashOfPointer(pointerOf(it))))
+  );
 }
 
 /** The entries of a record: by name, the hashes of some JSON Pointers. */
-export function entriesIn(
-  record: Fields | undefined,
-): readonly (readonly [name: string, pointers: readonly string[]])[] {
-  return typeof record === 'object'
-    ? Array.from(record, ([name, it]) => [name, typeof it === 'object' ? [...it.keys()] : []])
-    : [];
+export function entriesIn(record: Fields | undefined): readonly Entry[] {
+  const members = typeof record === 'object' ? [...record] : [];
+  return members.map(([name, it]) => [name, typeof it === 'object' ? [...it.keys()] : []]);
 }
 
 /** The records of all writers for a key. */

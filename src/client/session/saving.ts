@@ -1,0 +1,94 @@
+import { bytesOf } from '../../base/byte-codec.js';
+import { BaristaError } from '../../base/errors.js';
+import { pointerOf } from '../../base/fields.js';
+import { objectIn } from '../../kv/machine/json-fields.js';
+import { FORM_FIELDS_MAX, formPatch } from '../../kv/machine/json-forms.js';
+import { PATCH_CREATING, PATCH_EXISTING } from '../../kv/machine/kv-conflicts.js';
+import {
+  checkOptions,
+  codecOfFields,
+  encodeValue,
+  invalidValue,
+  isJson,
+  kindName,
+  type OptionNames,
+  SAVED_FORM,
+  type SavedForm,
+  withPartCodec,
+} from './arguments.js';
+import type { BatchPart } from './calls.js';
+import type { SaveOptions, SavePart } from './collection.js';
+import type { ValueCodec } from './value-codec.js';
+
+export const SAVE_OPTIONS: OptionNames<SaveOptions<unknown>> = { always: true, whole: true };
+
+const OBJECT_ADVICE =
+  'Pass the value that the form opened with, or undefined for a new record, and then the edited value.';
+
+/** Builds the part that saves a form under a full key. */
+export function savePart<V>(
+  codec: ValueCodec<V>,
+  key: string,
+  values: { readonly opened: V | undefined; readonly edited: V },
+  options: SaveOptions<V>,
+): SavePart {
+  checkOptions(options, SAVE_OPTIONS, 'save');
+  if (!isJson(codec)) throw new BaristaError('ERR_OPTION', `save needs the codec json(), not ${codec.name}`);
+  const always = pointersOf('always', options.always);
+  const whole = pointersOf('whole', options.whole);
+
+  const isNew = values.opened === undefined;
+  const opened = isNew ? '{}' : objectTextOf(codec, 'opened', values.opened as V);
+  const edited = objectTextOf(codec, 'edited', values.edited);
+  const form = whole.length === 0 ? { edited } : { edited, whole };
+  const patch = isNew ? edited : formPatch(opened, form, always);
+  if (patch === undefined) return withPartCodec(codec, { kind: 'save', key, patch: null });
+
+  const merge = {
+    kind: 'merge',
+    key,
+    value: codecOfFields(codec).decode(bytesOf(patch)),
+    procedure: isNew ? PATCH_CREATING : PATCH_EXISTING,
+    [SAVED_FORM]: { opened, form } satisfies SavedForm,
+  };
+  return withPartCodec(codec, { kind: 'save', key, patch: withPartCodec(codec, merge) as BatchPart<never> });
+}
+
+/** True if a batch has saves of unchanged forms, and no other write. */
+export function areUnchanged(parts: readonly { readonly kind: string }[]): boolean {
+  const writesNothing = (part: (typeof parts)[number]): boolean =>
+    isSave(part) ? !part.patch : part?.kind === 'check';
+  return Array.isArray(parts) && parts.some(isSave) && parts.every(writesNothing);
+}
+
+/** Replaces the saves among the parts of a batch by their patches. */
+export function withPatches<Part extends { readonly kind: string }>(
+  parts: readonly (Part | SavePart)[],
+): readonly (Part | BatchPart<never>)[] {
+  if (!Array.isArray(parts) || !parts.some(isSave)) return parts as readonly Part[];
+  return parts.flatMap<Part | BatchPart<never>>((part) => (isSave(part) ? (part.patch ?? []) : [part]));
+}
+
+function isSave(part: { readonly kind: string }): part is SavePart {
+  return part?.kind === 'save';
+}
+
+function objectTextOf<V>(codec: ValueCodec<V>, name: string, value: V): string {
+  const text = value === undefined ? undefined : objectIn(encodeValue(codec, value));
+  if (text !== undefined) return text;
+  throw invalidValue(
+    `the ${name} value of save must be a JSON object, not ${kindName(value)}`,
+    undefined,
+    OBJECT_ADVICE,
+  );
+}
+
+function pointersOf(option: string, names: unknown = []): readonly string[] {
+  if (Array.isArray(names) && names.length <= FORM_FIELDS_MAX && names.every((it) => typeof it === 'string'))
+    return names.map((name: string) => (name.startsWith('/') ? name : pointerOf([name])));
+  const example = "such as ['dose', '/address/city']";
+  throw new BaristaError(
+    'ERR_OPTION',
+    `${option} must be an array of up to ${FORM_FIELDS_MAX} field names, ${example}`,
+  );
+}

@@ -92,13 +92,6 @@ export class UnseenChanges<Op, Value> {
       : undefined;
   }
 
-  /** The last writes in the log of a key, and whether it has no others. */
-  lastOn(key: string): { readonly writes: readonly Write<Op>[]; readonly isWhole: boolean } {
-    const history = this.#log.storage.view(key);
-    const start = Math.max(history.length - OWN_WRITES_MAX, 0);
-    return { writes: history.slice(start), isWhole: start === 0 };
-  }
-
   /** The accept time at which a batch counts as made on a key. */
   madeAt(batch: DeviceBatch<Op>, key: string): number {
     return madeAtOf(this.#log, [{ key, ...batch }], batch.after, batch.saw);

@@ -46,6 +46,11 @@ export function releaseWithHeldSnapshots(): string {
   return unpacked('8a5f8edc');
 }
 
+/** A library of release 0.5.0 or later, such as `device.js`. */
+export function libraryOf(commit: string, bundle: string): string {
+  return unpacked(commit, 'barista', `dist/src/bin/${bundle}`);
+}
+
 /** `barista/device` of release 63b92299: its `library.ts` for a platform, bundled by esbuild. 77bfd423 has only `node`. */
 export function releasedDeviceLibrary(platform: 'node' | 'browser', commit = '63b92299'): string {
   return unpacked(commit, 'device-library', `${platform}.mjs`);

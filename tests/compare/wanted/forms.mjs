@@ -1,6 +1,7 @@
 import { canonical } from '../play.mjs';
 import { FIRST_RECORD } from '../stories.mjs';
 
+const LISTS = ['conflicts', 'problems'];
 const DEVICES = ['ana', 'ben', 'tablet'];
 
 /** The wanted differences in patches, forms and their conflicts. wanted.mjs describes an entry. */
@@ -8,14 +9,30 @@ export const FORMS = [
   {
     after: '0.7.0',
     changelog: 'A patch writes every field that it names',
-    matches: (difference) => isOnlyIn(difference, repeatedFields(difference, ({ isWhole }) => !isWhole)),
+    matches: (difference) =>
+      isOnlyIn(
+        difference,
+        repeatedFields(difference, ({ isWhole }) => !isWhole),
+      ),
     diverges: true,
   },
   {
     after: '0.7.0',
-    changelog: 'still counts as a form, unless it has `create: false`',
-    matches: (difference) =>
-      isOnlyIn(difference, repeatedFields(difference, ({ isDevice, isWhole, creates }) => !isWhole || !(isDevice || creates))),
+    changelog: 'unless it has `create: false` or the record has gained a field since',
+    matches: (difference) => {
+      const hasGrown = (key) => patchesOf(difference).some((it) => it.key === key && it.adds);
+      const isMeant = ({ key, isDevice, isWhole, creates }) => !isWhole || (!isDevice && (!creates || hasGrown(key)));
+      return isOnlyIn(difference, repeatedFields(difference, isMeant));
+    },
+    diverges: true,
+  },
+  {
+    after: '0.7.0',
+    changelog: 'A device types into a record that is refused',
+    matches: ({ before, now }) => {
+      if (!Array.isArray(before) || !Array.isArray(now) || without(now, before).length > 0) return false;
+      return without(before, now).every(({ rule, kind }) => rule === 'inapplicable' && kind === 'merge');
+    },
     diverges: true,
   },
   {
@@ -25,7 +42,8 @@ export const FORMS = [
       const { aspect, before, now } = difference;
       if (aspect !== 'conflicts' || !Array.isArray(before) || !Array.isArray(now)) return false;
       const patches = patchesOf(difference).filter(({ isDevice }) => isDevice);
-      const isRevival = ({ rule, kind, key }) => rule === 'late' && kind === 'merge' && patches.some((it) => it.key === key);
+      const isRevival = ({ rule, kind, key }) =>
+        rule === 'late' && kind === 'merge' && patches.some((it) => it.key === key);
       return without(before, now).length === 0 && without(now, before).every(isRevival);
     },
     diverges: true,
@@ -35,6 +53,68 @@ export const FORMS = [
     changelog: 'The retry of a partial patch no longer recreates its record',
     matches: ({ aspect, step, before, now }) =>
       aspect === 'values' && step[0] === 'retry' && changedKeys(before, now).every((key) => now[key] === undefined),
+    diverges: true,
+  },
+  {
+    after: '0.6.0',
+    changelog: '`fields` could name others too',
+    matches: ({ aspect, before, now }) => {
+      if (!LISTS.includes(aspect) || !Array.isArray(before) || !Array.isArray(now)) return false;
+      const isNarrowed = ({ fields, ...write }) =>
+        before.some(
+          ({ fields: all, ...it }) =>
+            canonical(it) === canonical(write) && without(fields ?? [], all ?? []).length === 0,
+        );
+      return before.length === now.length && now.every(isNarrowed);
+    },
+    diverges: true,
+  },
+  {
+    // One story may also have a confirmation that is listed now, or a keystroke without a record that no longer is.
+    after: '0.6.0',
+    changelog: '`fields` has the edits that are not in effect',
+    matches: (difference) => {
+      const { aspect, node, before, now, moments } = difference;
+      if (aspect !== 'conflicts' || !Array.isArray(before) || !Array.isArray(now)) return false;
+      const repeated = repeatedFields(difference, ({ isWhole }) => !isWhole);
+      const was = without(before, now).filter(({ rule, kind }) => rule !== 'inapplicable' || kind !== 'merge');
+      const isConfirmation = ({ key, fields = [] }) =>
+        fields.length > 0 && fields.every((it) => repeated.includes(key + it));
+      const hasWrite = ({ key, kind, value }) =>
+        was.some(
+          (it) =>
+            it.key === key &&
+            it.kind === kind &&
+            without(...[value, it.value].map((all) => Object.entries(fieldsOf(all)))).length === 0,
+        );
+      const { values } = moments.now.at(-1).nodes[node];
+      const isLost = ({ key, value, fields = [] }) =>
+        fields.every((it) => fieldsOf(values[key])[it] !== fieldsOf(value)[it]);
+      const is = without(now, before).filter((it) => hasWrite(it) || !isConfirmation(it));
+      return is.length > 0 && is.length === was.length && is.every((it) => hasWrite(it) && isLost(it));
+    },
+    diverges: true,
+  },
+  {
+    after: '0.6.0',
+    changelog: 'A device saves a form unchanged',
+    matches: (difference) =>
+      patchesOf(difference).some(({ isWhole, repeated }) => isWhole && repeated.length > 0) &&
+      isOnlyIn(
+        difference,
+        repeatedFields(difference, () => true),
+      ),
+    diverges: true,
+  },
+  {
+    after: '0.6.0',
+    changelog: 'A lost edit is retried or restored',
+    matches: ({ aspect, step: [verb, node], before, now, moments }) => {
+      if (aspect !== 'values' || verb !== 'retry') return false;
+      const { conflicts, problems = conflicts } = moments.now.at(-2).nodes[node];
+      const keys = problems.flatMap(({ fields, key, writes }) => (fields === undefined ? [] : (key ?? writes[0].key)));
+      return changedKeys(before, now).every((it) => keys.includes(it));
+    },
     diverges: true,
   },
 ];
@@ -54,7 +134,8 @@ function patchesOf({ moments: { now } }) {
     const fields = fieldsOf(patch);
     const repeated = Object.keys(fields).filter((it) => fields[it] === (shown[it] ?? null));
     const isWhole = Object.keys(shown).every((it) => Object.keys(fields).some((named) => overlap(it, named)));
-    return { key, repeated, isWhole, isDevice: DEVICES.includes(node), creates: options?.create !== false };
+    const adds = Object.keys(fields).some((it) => !(it in shown));
+    return { key, repeated, isWhole, adds, isDevice: DEVICES.includes(node), creates: options?.create !== false };
   });
 }
 
@@ -70,24 +151,23 @@ function isOnlyIn(difference, fields) {
   return changed.length > 0 && changed.every((it) => fields.some((field) => overlap(it, field)));
 }
 
+/** Of a conflict or problem, the lost fields count. If those are the same, the fields that its patch names count. */
 function changedFields({ aspect, before, now }) {
   if (typeof before !== 'object' || typeof now !== 'object') return [];
-  const [was, is] = [before, now].map((it) => factsOf(aspect, it));
-  return [...without(was, is), ...without(is, was)].map(([field]) => field);
-}
+  const changedBy = (factsOf) => {
+    const [was, is] = [factsOf(before), factsOf(now)];
+    return [...without(was, is), ...without(is, was)].map(([field]) => field);
+  };
+  if (aspect === 'values')
+    return changedBy((all) => Object.entries(all).flatMap(([key, it]) => Object.entries(fieldsOf(it, key))));
+  if (!LISTS.includes(aspect)) return [];
 
-/** What a node shows, as pairs of a field and something about it. */
-function factsOf(aspect, shown) {
-  if (aspect === 'values') return Object.entries(shown).flatMap(([key, it]) => Object.entries(fieldsOf(it, key)));
-  if (aspect !== 'conflicts' && aspect !== 'problems') return [];
-  return shown.flatMap(({ fields, writes, ...conflict }) =>
-    (writes ?? [conflict]).flatMap(({ key, kind, value }) => {
-      const named = Object.keys(fieldsOf(kind === 'merge' ? value : null, key));
-      return [...(fields === undefined || kind === 'merge' ? named : []), ...(fields ?? []).map((it) => key + it)].map(
-        (field) => [field, kind],
-      );
-    }),
-  );
+  const writesOf = (list) =>
+    list.flatMap(({ writes, ...entry }) => (writes ?? [entry]).map((it) => ({ ...entry, ...it })));
+  const named = ({ key, kind, value }) => Object.entries(fieldsOf(kind === 'merge' ? value : null, key));
+  const lost = (it) => (it.fields === undefined ? named(it) : it.fields.map((field) => [it.key + field, it.kind]));
+  const changed = changedBy((list) => writesOf(list).flatMap(lost));
+  return changed.length > 0 ? changed : changedBy((list) => writesOf(list).flatMap(named));
 }
 
 function changedKeys(before, now) {

@@ -112,7 +112,8 @@ test('the hidden records of a quiet cluster of 0.7.0 open, and go when they expi
     return { ...(await server.exportBundle(path)), bytes: statSync(path).size };
   };
   // It has five charts, their five records and the mark of the device. An expired record leaves only a tombstone.
-  const before = await bundleAfter(30);
+  await bundleAfter(30);
+  const before = await bundleAfter(45);
   const after = await bundleAfter(120);
   expect(before.entries).toBe(11);
   expect(before.bytes - after.bytes).toBeGreaterThan(5 * 20);

@@ -1,7 +1,8 @@
-import { mkdtempSync, rmSync, statSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { constants, inflateRawSync } from 'node:zlib';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/library.js';
 import * as deviceNow from '../../../src/device/node/library.js';
@@ -18,6 +19,18 @@ function temporaryFolder() {
   const folder = mkdtempSync(join(tmpdir(), 'barista-forms-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   return folder;
+}
+
+/** The text of each compressed frame in a bundle. */
+function inflated(bundle) {
+  const textAt = (at) => {
+    try {
+      return inflateRawSync(bundle.subarray(at), { finishFlush: constants.Z_SYNC_FLUSH }).toString();
+    } catch {
+      return '';
+    }
+  };
+  return Array.from(bundle.keys(), textAt).join('');
 }
 
 /** A server with these charts, and the function that opens a device of a release on one storage. */
@@ -106,16 +119,11 @@ test('the hidden records of a quiet cluster of 0.7.0 open, and go when they expi
   onTestFinished(() => cluster.close());
   const server = await cluster.openReplica({ id: 'depot' });
   await server.importBundle(join(folder, 'old'));
-  const bundleAfter = async (days) => {
+  const hasRecordsAfter = async (days) => {
     for (let round = 0; round < 3; round++) await cluster.advance((days * 86_400_000) / 3);
-    const path = join(folder, `${days}`);
-    return { ...(await server.exportBundle(path)), bytes: statSync(path).size };
+    await server.exportBundle(join(folder, `${days}`));
+    return inflated(readFileSync(join(folder, `${days}`))).includes('edit device');
   };
-  // It has five charts, their five records and the mark of the device. An expired record leaves only a tombstone.
-  await bundleAfter(30);
-  const before = await bundleAfter(45);
-  const after = await bundleAfter(120);
-  expect(before.entries).toBe(11);
-  expect(before.bytes - after.bytes).toBeGreaterThan(5 * 20);
+  expect([await hasRecordsAfter(60), await hasRecordsAfter(120)]).toEqual([true, false]);
   expect(await server.session().collection('', serverNow.json()).scan().toArray()).toHaveLength(5);
 });

@@ -1,7 +1,7 @@
 import { promised } from '../../base/outcome.js';
 import type { GroupService, GroupStatus, PostgresState } from '../../group/host/calls.js';
 import { optionsOf } from '../../group/host/services.js';
-import { describeSymptom } from '../../group/host/symptoms.js';
+import { describeSymptom, type Symptom } from '../../group/host/symptoms.js';
 import type { RunningPostgres } from '../../group/postgres/postgres.js';
 
 /** The lag in bytes up to which a standby counts as caught up, unless the request sets a limit. */
@@ -48,18 +48,24 @@ export async function memberFailure(
   if (index === null) return 'it reaches no quorum, or has not caught up';
   if (status.missingServices !== undefined) return `it was started without ${optionsOf(status.missingServices)}`;
   if (status.copying !== undefined) return 'it is copying SQL databases';
-  if (status.symptoms?.some(({ kind }) => kind === 'unreadable') === true) return 'it cannot read its database';
+  // The read has just shown that there is a leader.
+  const symptom = status.symptoms?.find(({ kind }) => kind !== 'no-leader');
+  if (symptom !== undefined) return failureOf(symptom);
   const isWitness = status.members.some(({ number, part }) => number === status.number && part === 'witness');
   if (status.postgres === undefined || status.postgres.role === 'serves' || isWitness) return null;
   const failure = roleFailure(postgres, 'follows', lagBytesMax ?? CAUGHT_UP_BYTES);
   return failure === null ? null : `its PostgreSQL ${failure}`;
 }
 
-/** Returns why the member's group fails its clients; null if it does not. A replica without a leader still serves its store. */
+/** Returns why this member is not ready; null if it is. The other symptoms are the group's, and leave the store working. */
 export function groupFailure(status: GroupStatus | null): string | null {
-  const symptom = status?.symptoms?.find(({ kind }) => kind !== 'no-leader');
-  // This port has no authentication, so it names no database.
-  return symptom === undefined ? null : `it ${describeSymptom({ kind: symptom.kind, ms: symptom.ms })}`;
+  const symptom = status?.symptoms?.find(({ kind }) => kind === 'unreadable');
+  return symptom === undefined ? null : failureOf(symptom);
+}
+
+/** This port has no authentication, so it names no database. */
+function failureOf({ kind, ms }: Symptom): string {
+  return `it ${describeSymptom({ kind, ms })}`;
 }
 
 /** Returns the replica's group status; null if it is not a member. */

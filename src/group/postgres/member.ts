@@ -48,7 +48,12 @@ export class PostgresMember implements ProxyBackend {
     this.#comparison = new AccessComparison(parts.group);
     this.primaryWatch = new PrimaryWatch(parts.group);
     const primaryState = (): MemberState | null => this.primaryWatch.state;
-    this.server = new LocalServer({ ...parts, locate, primaryState, onUnreplicatedCommit: () => this.hold() });
+    const otherMembers = (): readonly number[] => {
+      const { members = [], self } = this.#agent?.view ?? {};
+      return members.filter((number) => number !== self);
+    };
+    const onUnreplicatedCommit = (): void => this.hold();
+    this.server = new LocalServer({ ...parts, locate, primaryState, otherMembers, onUnreplicatedCommit });
   }
 
   /** Starts the state machine. `port` is that of the proxy. */
@@ -105,7 +110,7 @@ export class PostgresMember implements ProxyBackend {
     this.#agent?.tick();
     const { record = null, view = null, writes = null } = this.#agent ?? {};
     const role = view === null ? null : (this.#agent?.state().role ?? null);
-    const hasFault = this.server.fault !== null || this.server.hasReadDamage;
+    const hasFault = this.server.fault !== null || this.server.hasReadDamage || this.server.cannotStart;
     this.#symptoms.sample({ role, primaryRole: this.primaryWatch.state?.role, hasFault, writes }, performance.now());
     if (record === null || view === null) return;
     this.primaryWatch.tick(record, view.self);
@@ -121,7 +126,7 @@ export class PostgresMember implements ProxyBackend {
   state(): MemberState | null {
     const state = this.#agent?.state();
     if (state === undefined) return null;
-    const { pendingRestart, directPort, archive, setAside, keptFrom } = this.server;
+    const { pendingRestart, directPort, archive, setAside, keptFrom, neededFrom } = this.server;
     const canCopy = this.primaryWatch.state?.role === 'serves';
     const { record = null, view = null } = this.#agent ?? {};
     const difference = record === null || view === null ? null : this.#comparison.problem(record, view);
@@ -133,6 +138,7 @@ export class PostgresMember implements ProxyBackend {
       ...(problem === '' ? {} : { problem }),
       ...(archive === undefined ? {} : { archive }),
       ...(keptFrom === undefined ? {} : { keptFrom }),
+      ...(neededFrom === undefined ? {} : { neededFrom }),
       ...(setAside.length === 0 ? {} : { setAside }),
       ...(pendingRestart.length === 0 ? {} : { pendingRestart }),
       ...(this.#parts.direct.port === null || directPort === undefined ? {} : { directPort }),

@@ -49,6 +49,7 @@ export const postgresState: Codec<MemberState> = structOf<MemberState>('Postgres
       lacksSpace: optional(20, bool),
       flushed: optional(21, time),
       keptFrom: optional(22, time),
+      neededFrom: optional(23, time),
     },
     (port, epoch, role, timeline, lsn, bytes, ms) => ({
       port,

@@ -46,6 +46,7 @@ test('no acknowledged row is lost with a primary, and none is duplicated', { tim
     await members.untilAllServe();
     await storm.stop();
     expect(await storm.faults()).toEqual({});
+    expect(storm.outcomes.unknown.length).toBeGreaterThan(0);
     expect(storm.acknowledged.size).toBeGreaterThan(ROUNDS * CLIENTS);
     await expect.poll(() => members.contents('storm'), { timeout: 10_000 }).toHaveLength(1);
     process.stdout.write(`${storm.summary}\n`);

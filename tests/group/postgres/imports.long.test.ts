@@ -8,6 +8,7 @@ import { hasTool } from '../../support/tools.js';
 import { mountSmallDisk } from '../../system/chaos/disks.js';
 import { MISSING } from './installed.js';
 import { HERE, OperatedMembers, SOON } from './operator.js';
+import { Outcomes } from './outcomes.js';
 import { powerOff, processesOf, signal } from './processes.js';
 
 const SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
@@ -38,10 +39,17 @@ test(`every acknowledged commit survives failures during imports (seed ${SEED})`
   await members.query('a', 'select pg_reload_conf()');
 
   const acknowledged = [];
+  const outcomes = new Outcomes(members);
   let orders = 0;
   const order = async (id) => {
     const n = ++orders;
-    await members.query(id, `insert into orders values (${n})`);
+    const client = await members.connect(id);
+    try {
+      await client.query('begin');
+      await outcomes.track(client, n, () => client.query(`insert into orders values (${n}); commit`));
+    } finally {
+      await client.end();
+    }
     return acknowledged.push(n);
   };
   const untilOrdered = (id) => expect.poll(() => order(id), SOON).toBeGreaterThan(0);
@@ -95,6 +103,8 @@ test(`every acknowledged commit survives failures during imports (seed ${SEED})`
     await members.untilAllServe();
     const lost = `select unnest('{${acknowledged}}'::int[]) except table orders`;
     expect(await members.query(primary, lost), `round ${round}`).toEqual([]);
+    const stored = (await members.query(primary, 'table orders')).flat();
+    expect(await outcomes.wrong(stored), `round ${round}`).toEqual([]);
     await members.query(primary, 'truncate imported');
     for (const id of members.ids) {
       await expect.poll(() => members.query(id, lost, HERE), SOON).toEqual([]);

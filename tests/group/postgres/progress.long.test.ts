@@ -90,7 +90,8 @@ async function orderDuring(members, [primary, ...standbys], statement) {
 async function expectSymptom(members, id, kind, words) {
   await expect.poll(() => members.notices(), SOON).toMatch(words);
   expect((await members.barista('group', 'status')).exitCode).toBe(1);
-  expect(await members.statusOf(id, '/ready')).toBe(503);
+  expect(await members.statusOf(id, '/ready')).toBe(kind === 'unreadable' ? 503 : 200);
+  expect(await members.statusOf(id, '/quorum')).toBe(503);
   expect((await members.page(id, '/metrics')).text).toMatch(new RegExp(`symptom="${kind}"[^ ]* [1-9]`));
 }
 
@@ -136,6 +137,9 @@ describe.skipIf(MISSING !== null)('no commit is acknowledged without its quorum'
     const [members, primary] = await shop();
     await members.must('postgres', 'restart', primary);
     await members.untilAllServe();
+    // A standby that leaves the relay gets a new sender, which would not be suspended.
+    const direct = 'select count(client_addr)::int from pg_stat_replication where flush_lsn is not null';
+    await expect.poll(() => members.query(primary, direct), SOON).toEqual([[2]]);
     const session = await members.connect(primary);
     const [{ pid }] = (await session.query('select pg_backend_pid() as pid')).rows;
     const resume = suspend(members, primary, /walsender/);
@@ -286,6 +290,72 @@ describe.skipIf(MISSING !== null)('the status reports', { timeout: 600_000 }, ()
     await expectSymptom(members, standby, 'no-primary', /has had no PostgreSQL primary/);
     await members.restart(primary);
     await members.must('postgres', 'resume');
+    await expectHealthy(members);
+  });
+
+  test('a lost quorum, while the last member stays ready, also after its restart', async () => {
+    const [members, primary, ...standbys] = await shop();
+    for (const id of standbys) powerOff(members, id);
+    for (const isRestarted of [false, true]) {
+      if (isRestarted) await members.stop(primary).then(() => members.restart(primary));
+      const metrics = async () => (await members.page(primary, '/metrics')).text;
+      await expect.poll(metrics, SOON).toMatch(/symptom="no-primary"[^ ]* [1-9]/);
+      await pause(3_000);
+      expect([await members.statusOf(primary, '/ready'), await members.statusOf(primary, '/quorum')]).toEqual([
+        200, 503,
+      ]);
+    }
+  });
+
+  test('that the only member cannot start its server', async () => {
+    const [members] = await shop(['a']);
+    await members.stop('a');
+    writeFileSync(join(members.dataOf('a'), 'postgresql.conf'), 'no_such_setting = 1\n', { flag: 'a' });
+    await members.restart('a');
+    await expectSymptom(members, 'a', 'unreadable', /has been unable to read its database/);
+  });
+
+  test('nothing during a lone import, nor beside writers that wait and commit', async () => {
+    const [members, primary] = await shop();
+    await members.query(primary, "create table lines (line text); insert into orders values ('paid')");
+    const repeat = (body) =>
+      `do $$ declare stop timestamptz = clock_timestamp() + '25 s'; begin while clock_timestamp() < stop loop ${body} end loop; end $$`;
+    const lines = "insert into lines select repeat('x', 1900) from generate_series(1, 12000); perform pg_sleep(1);";
+    const update = "update orders set what = 'paid'; perform pg_sleep(1); commit;";
+    for (const bodies of [[lines], [update, update]]) {
+      let isDone = false;
+      const work = Promise.all(bodies.map((body) => members.query(primary, repeat(body)))).finally(
+        () => (isDone = true),
+      );
+      for (; !isDone; await pause(500)) expect(await members.notices()).not.toMatch(/waiting writes/);
+      await work;
+    }
+  });
+
+  test.for([
+    ['lock_timeout', "set lock_timeout = '500ms'", "update orders set what = 'void'"],
+    [
+      'statement_timeout',
+      "set statement_timeout = '1s'",
+      "insert into history values (1); update orders set what = ''",
+    ],
+    [
+      'lock_timeout, with asynchronous commits',
+      "set lock_timeout = '1s'; set synchronous_commit = off",
+      'delete from orders',
+    ],
+  ])('writers that wait until their %s, and retry', async ([, setting, statement]) => {
+    const [members, primary] = await shop();
+    await members.query(primary, "insert into orders values ('paid')");
+    const [holder, writer, reader] = await Promise.all([1, 2, 3].map(() => members.connect(primary)));
+    await holder.query('begin; select from orders for update');
+    await writer.query(setting);
+    const retrying = (async () => {
+      while ((await writer.query(statement).catch(() => null)) === null) await reader.query(ORDERS);
+    })();
+    await expectSymptom(members, primary, 'writes-wait', /has waiting writes/);
+    await holder.query('commit');
+    await retrying;
     await expectHealthy(members);
   });
 

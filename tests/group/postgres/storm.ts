@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { cancel } from './cancel.js';
+import { Outcomes } from './outcomes.js';
 
 /** How long a client may take to find PostgreSQL again, also when a majority was killed on a machine that has much else to do. */
 const BACK_MS_MAX = 180_000;
@@ -14,6 +15,7 @@ export class Storm {
     this.random = random;
     this.acknowledged = new Set();
     this.unknown = new Set();
+    this.outcomes = new Outcomes(members);
     this.seen = new Set();
     /** The rows that were acknowledged last. */
     this.answered = [];
@@ -97,8 +99,10 @@ export class Storm {
     const insert = { text: 'insert into storm values ($1, $2)', values: [id, number] };
     if (this.random.below(2) === 0) return client.query(insert);
     await client.query('begin');
-    await client.query(insert);
-    await client.query('commit');
+    await this.outcomes.track(client, id, async () => {
+      await client.query(insert);
+      await client.query('commit');
+    });
   }
 
   async cancel(client) {
@@ -109,7 +113,7 @@ export class Storm {
   get summary() {
     const median = this.gaps.sort((a, b) => a - b)[Math.floor(this.gaps.length / 2)];
     const codes = [...this.codes].map(([code, times]) => `${code} ${times} times`).join(', ');
-    return `${this.acknowledged.size} rows; after a failure the next success came in ${Math.round(median)} ms (median); ${codes}`;
+    return `${this.acknowledged.size} rows; after a failure the next success came in ${Math.round(median)} ms (median); ${this.outcomes.unknown.length} outcomes resolved; ${codes}`;
   }
 
   /** Returns what is wrong; an empty object if nothing is. */
@@ -122,6 +126,7 @@ export class Storm {
       twice: rows.length - there.size,
       stale: this.stale,
       takenBack: [...this.seen].filter((id) => !there.has(id)),
+      wrongOutcomes: await this.outcomes.wrong(rows),
       fromNowhere: rows.filter((id) => !this.acknowledged.has(id) && !this.unknown.has(id)),
     };
     return Object.fromEntries(Object.entries(faults).filter(([, found]) => found !== 0 && found.length !== 0));

@@ -6,6 +6,7 @@ import { Terminal } from '../../../bench/tpcc-terminal.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { MISSING } from './installed.js';
 import { Members } from './members.js';
+import { Outcomes } from './outcomes.js';
 
 const SCALE = { warehouses: 2, customers: 100, items: 1_000 };
 const TERMINALS = 6;
@@ -15,8 +16,22 @@ const LIMIT_MS = 1_800_000;
 /** How long a terminal may take to be served again. */
 const BACK_MS_MAX = 300_000;
 
+let receipts = 0;
+
+/** Returns a client that adds a receipt to each transaction that it commits, and resolves an unknown outcome. */
+function withReceipts(client, outcomes) {
+  const commit = (receipt) =>
+    outcomes.track(client, receipt, () => client.query(`insert into receipts values (${receipt}); commit`));
+  let isWriting = false;
+  const query = (request) => {
+    if (`${request}`.startsWith('begin')) isWriting = !request.includes('read only');
+    return request === 'commit' && isWriting ? commit(++receipts) : client.query(request);
+  };
+  return { query };
+}
+
 /** Runs a terminal through all members in turn until `isOver`, and records the acknowledged orders. */
-async function work(members, number, answered, isOver) {
+async function work(members, number, answered, outcomes, isOver) {
   const home = { warehouse: (number % SCALE.warehouses) + 1, district: number + 1 };
   const terminal = new Terminal(SCALE, home, seededRandom(number));
   let client = null;
@@ -24,8 +39,9 @@ async function work(members, number, answered, isOver) {
   for (let through = number; !isOver(); through++) {
     try {
       client = await members.connect(members.ids[through % members.ids.length]);
+      const receipted = withReceipts(client, outcomes);
       while (!isOver()) {
-        const done = await terminal.next(client);
+        const done = await terminal.next(receipted);
         servedAt = performance.now();
         if (done?.kind === 'new order') answered.push([done.warehouse, done.district, done.order]);
       }
@@ -49,12 +65,14 @@ test('TPC-C is consistent after its primary was killed, and has all acknowledged
     const client = await members.connect('a');
     await populate(client, SCALE, seededRandom(1));
     expect(await brokenConditions(client)).toEqual([]);
+    await client.query('create table receipts (n int)');
     await client.end();
 
     const answered = [];
+    const outcomes = new Outcomes(members);
     let isOver = false;
     const working = Promise.all(
-      Array.from({ length: TERMINALS }, (_, number) => work(members, number, answered, () => isOver)),
+      Array.from({ length: TERMINALS }, (_, number) => work(members, number, answered, outcomes, () => isOver)),
     );
     const storm = async () => {
       for (let kills = 0; kills < 2; kills++) {
@@ -77,6 +95,7 @@ test('TPC-C is consistent after its primary was killed, and has all acknowledged
     const { rows } = await after.query({ text: 'select o_w_id, o_d_id, o_id from orders', rowMode: 'array' });
     const there = new Set(rows.map(String));
     expect(answered.filter((order) => !there.has(String(order)))).toEqual([]);
+    expect(await outcomes.wrong((await members.query('b', 'table receipts')).flat())).toEqual([]);
 
     // The conditions do find what is wrong.
     await after.query('begin');

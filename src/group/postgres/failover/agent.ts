@@ -7,8 +7,9 @@ import type { DataStatus, GroupView, MemberState } from './ports.js';
 import { areVotersSettled, FAILOVER_VERSION, type StoredRecord, vacate } from './record.js';
 import { Standby } from './standby.js';
 import { call, runTask, type Task } from './task.js';
-import { configOf, type GateState, Term, type TermParts, type WriteProgress } from './term.js';
+import { configOf, type GateState, Term, type TermParts } from './term.js';
 import { type History, isAscending } from './timeline.js';
+import type { WriteWaits } from './write-waits.js';
 
 /** The milliseconds between two calls of `Agent.tick`. */
 export const TICK_MS = 50;
@@ -87,7 +88,7 @@ export class Agent {
   }
 
   /** Null unless the server is the primary. */
-  get writes(): WriteProgress | null {
+  get writes(): WriteWaits | null {
     return this.#term?.writes ?? null;
   }
 

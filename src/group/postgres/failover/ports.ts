@@ -40,6 +40,8 @@ export interface MemberState {
   readonly flushed?: Lsn;
   /** At a primary: the start of the WAL that its standbys still need. */
   readonly keptFrom?: Lsn;
+  /** While it takes or replays a copy: the primary should keep its WAL from here on, or all that it has. */
+  readonly neededFrom?: Lsn;
   /** Why its server cannot serve clients; absent: it can. */
   readonly fault?: string;
   /** True if that fault is a disk that accepts no writes. */
@@ -163,7 +165,15 @@ export interface PrimaryStatus {
   readonly standbys: ReadonlyMap<number, Lsn>;
   /** The next transaction id. */
   readonly xid: number;
-  readonly hasWaitingWrites: boolean;
+  /** True if a client's transaction has committed since the previous status. */
+  readonly hasCommitted: boolean;
+  /** The number of clients that are writing, and whether any of them waits for a lock, the WAL's disk or the standbys. */
+  readonly waits: {
+    readonly writers: number;
+    readonly forLock: boolean;
+    readonly forDisk: boolean;
+    readonly forStandbys: boolean;
+  };
 }
 
 /**
@@ -234,10 +244,16 @@ export interface Server {
   canCatchUp(upstream: Upstream, replayed: Lsn, done: Done<boolean>): void;
   /** Promotes a fenced standby to the timeline `config.epoch`. Returns the history of that timeline. */
   promote(config: PrimaryConfig, done: Done<History>): void;
-  /** Applies the configuration, and returns the status. `flushes`: all WAL that has been written is flushed first. */
+  /**
+   * Applies the configuration, and returns the status. `flushes`: a commit first flushes all WAL that has been written.
+   * Before `skipXids` it only reads the status.
+   */
   primaryStatus(config: PrimaryConfig, flushes: boolean, done: Done<PrimaryStatus>): void;
-  /** Uses up the transaction ids that an earlier primary may have assigned: those near its own and near `xid`. */
-  skipXids(xid: number, done: Done<void>): void;
+  /**
+   * Uses up the transaction ids that an earlier primary may have assigned: those near its own and near `xid`. Returns the
+   * next one. Until then, a server that was promoted or started as the primary commits nothing.
+   */
+  skipXids(xid: number, done: Done<number>): void;
   /** Writes dirty buffers for a few seconds, so that a shutdown is quick. */
   checkpoint(done: Done<void>): void;
   /** Opens or closes the direct port for clients. Closing it ends their sessions. */

@@ -55,7 +55,7 @@ export interface PrimaryRecord {
   readonly switchTo?: number | undefined;
   /** True while automatic failover and automatic rebuilds are suspended. */
   readonly isPaused?: boolean | undefined;
-  /** A transaction id that a primary may have assigned without replicating it. */
+  /** No primary has assigned a transaction id that is `SKIPPED_XIDS` or more beyond this one. */
   readonly xid?: number | undefined;
   /** By member, the access rules that it last reported. Members of release 0.4.0 or earlier have no entry. */
   readonly access?: Readonly<Record<number, AccessSummary>> | undefined;

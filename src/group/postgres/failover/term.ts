@@ -3,6 +3,8 @@ import type { Group, GroupView, PrimaryConfig, PrimaryStatus, Server } from './p
 import { areVotersSettled, type PrimaryRecord, quorumOf, type StoredRecord, survivingVoters } from './record.js';
 import { call, type Task } from './task.js';
 import type { History, Lsn } from './timeline.js';
+import { type WriteWaits, WriteWaitTracker } from './write-waits.js';
+import { XidReservation } from './xid-reservation.js';
 
 /** The milliseconds for which a primary may serve after a quorum has confirmed its epoch. */
 export const LEASE_MS = 1_000;
@@ -12,8 +14,6 @@ const LEASE_AND_DRIFT_MS = 1.05 * LEASE_MS;
 const HOLD_MS = 5_000;
 /** The milliseconds between two checks of a primary that serves. */
 const CHECK_MS = 200;
-/** The record is updated when this many transaction ids may not have been replicated. A new primary skips more. */
-const UNREPLICATED_XIDS_MAX = 2_000;
 
 /** `held`: responses wait. `lost`: they must never reach the client. */
 export type GateState = 'open' | 'held' | 'lost';
@@ -35,13 +35,6 @@ export interface Promotion {
   readonly system: string | undefined;
 }
 
-/** What the last check of a primary has shown of its clients' writes. */
-export interface WriteProgress {
-  readonly isWaiting: boolean;
-  /** Changes whenever a quorum has stored the end of a later transaction. */
-  readonly mark: number;
-}
-
 /** This process's tenure as the primary of one epoch. It decides when clients may be served. */
 export class Term {
   /** True once new transactions get ids that no earlier primary has assigned. */
@@ -58,30 +51,26 @@ export class Term {
   /** The WAL that a quorum must store before clients are served; null until it is measured. */
   #barrier: Lsn | null = null;
   #holds = 0;
-  /** How often the gate has opened. */
-  #openings = 0;
-  #hasWaitingWrites = false;
   #checkedAt = Number.NEGATIVE_INFINITY;
-  /**
-   * A status sample whose WAL a quorum does not store yet, and the next transaction id of the last sample that it does
-   * store.
-   */
-  #sample: PrimaryStatus | null = null;
-  #replicatedXid = 0;
+  /** The next transaction id after the skip of the running server; null before it. */
+  #skippedTo: number | null = null;
+  readonly #reservation = new XidReservation();
+  readonly #waits = new WriteWaitTracker();
   /** The WAL that the current voters must store before the voters change again. */
   #reconfiguration: { readonly voters: string; readonly lsn: Lsn } | null = null;
 
   constructor(parts: TermParts, promotion: Promotion) {
     this.#parts = parts;
     this.#promotion = promotion;
+    this.#waits.hold(parts.clock.now());
   }
 
   get epoch(): number {
     return this.#promotion.epoch;
   }
 
-  get writes(): WriteProgress {
-    return { isWaiting: this.#hasWaitingWrites || !this.#isReplicated, mark: this.#replicatedXid + this.#openings };
+  get writes(): WriteWaits {
+    return this.#waits.at(this.#parts.clock.now());
   }
 
   get hasLease(): boolean {
@@ -109,12 +98,14 @@ export class Term {
     this.#isReplicated = false;
     this.#barrier = null;
     this.#holds += 1;
+    this.#waits.hold(this.#parts.clock.now());
   }
 
   /** Notes that the server was restarted, which loses the transaction ids that it had not logged. */
   restarted(): void {
     this.hold();
     this.hasSkippedXids = false;
+    this.#skippedTo = null;
     this.hasOpened = false;
   }
 
@@ -127,10 +118,10 @@ export class Term {
     this.#checkedAt = clock.now();
     const holds = this.#holds;
     const config = configOf(record, view);
-    const flushes = this.#barrier === null && !this.#isReplicated;
+    const flushes = this.hasSkippedXids && this.#barrier === null && !this.#isReplicated;
     const status = yield* call<PrimaryStatus>((done) => server.primaryStatus(config, flushes, done));
     this.flushed = status.flushed;
-    this.#hasWaitingWrites = status.hasWaitingWrites;
+    this.#waits.observe(status, storedLsn(status, config));
     if (!record.isReady || record.port !== port || record.settings !== settings || record.directPort !== directPort) {
       const address = { port, directPort, directEpoch: epoch };
       return yield* this.#write(record, { isReady: true, isFounded: true, history, system, settings, ...address });
@@ -138,13 +129,12 @@ export class Term {
     const voters = view.voters.includes(view.self) ? survivingVoters(record.voters, view.voters) : record.voters;
     // Without a quorum of voters no commit would be acknowledged again. The primary has all earlier commits.
     if (voters !== record.voters) return yield* this.#write(record, { voters, settled: undefined });
-    if (!status.isConfigured) return this.hold();
-    if (!this.hasSkippedXids) {
-      yield* call<void>((done) => server.skipXids(record.xid ?? 0, done));
-      this.hasSkippedXids = true;
-      return;
-    }
-    if (this.#isReplicated) return yield* this.#maintain(record, view, status);
+    if (!this.hasSkippedXids) return yield* this.#skipXids(record);
+    if (!status.isConfigured) this.hold();
+    const xid = this.#reservation.next(status.xid, record.xid ?? 0, clock.now());
+    // The step continues, because a heavy load may need this write each time.
+    if (xid !== null) yield* this.#write(record, { xid });
+    if (this.#isReplicated) return yield* this.#changeVoters(record, view, status);
     if (holds !== this.#holds) return;
     this.#barrier ??= status.flushed;
     if (!isStored(this.#barrier, status, config)) {
@@ -165,20 +155,19 @@ export class Term {
     }
     this.#isReplicated = true;
     this.hasOpened = true;
-    this.#openings += 1;
-    this.#replicatedXid ||= status.xid;
+    this.#waits.release(clock.now());
   }
 
-  *#maintain(record: StoredRecord, view: GroupView, status: PrimaryStatus): Task<void> {
-    const config = configOf(record, view);
-    if (this.#sample === null || isStored(this.#sample.flushed, status, config)) {
-      this.#replicatedXid = this.#sample?.xid ?? this.#replicatedXid;
-      this.#sample = status;
-    }
-    if (status.xid > Math.max(this.#replicatedXid, record.xid ?? 0) + UNREPLICATED_XIDS_MAX) {
-      return yield* this.#write(record, { xid: status.xid });
-    }
-    yield* this.#changeVoters(record, view, status);
+  /** The record learns of the skip first, because clients of the direct port need not wait for the standbys. */
+  *#skipXids(record: StoredRecord): Task<void> {
+    const { server, group } = this.#parts;
+    const recorded = record.xid ?? 0;
+    // The write may fail for as long as the group has no quorum.
+    this.#skippedTo ??= yield* call<number>((done) => server.skipXids(recorded, done));
+    const xid = this.#skippedTo;
+    this.#reservation.reset();
+    this.hasSkippedXids =
+      xid <= recorded || (yield* call<boolean>((done) => group.write(record, { ...record, xid }, done)));
   }
 
   /**
@@ -210,6 +199,15 @@ export class Term {
 
 export function configOf({ epoch, voters, secret }: PrimaryRecord, { self }: GroupView): PrimaryConfig {
   return { epoch, self, voters, secret };
+}
+
+/** The WAL that a quorum of the voters has flushed; null while too few of them stream. */
+export function storedLsn(
+  { flushed, standbys }: Pick<PrimaryStatus, 'flushed' | 'standbys'>,
+  { self, voters }: PrimaryConfig,
+): Lsn | null {
+  const stored = voters.flatMap((number) => (number === self ? flushed : (standbys.get(number) ?? [])));
+  return stored.sort((a, b) => b - a)[quorumOf(voters) - 1] ?? null;
 }
 
 /** True if a quorum of the voters has flushed the WAL up to `lsn`. */

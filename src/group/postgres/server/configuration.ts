@@ -33,6 +33,8 @@ hot_standby_feedback = on
 max_wal_senders = 20
 `;
 
+const READ_ONLY_SETTINGS = 'default_transaction_read_only = on\nautovacuum = off\n';
+
 const PINNED_LINE =
   /^[ \t]*(?:synchronous_standby_names|primary_conninfo|synchronous_commit(?![ \t=']+(?:on|remote_apply)\b))\b.*\n?/gim;
 const REMOTE_APPLY = /^[ \t]*synchronous_commit[ \t=']+remote_apply/im;
@@ -50,6 +52,8 @@ export interface Pinned {
   readonly admitsClients: boolean;
   /** The copies of the user's `host` rules, if the TCP port requires credentials. */
   readonly hostRules: readonly string[];
+  /** True at a new primary until it has skipped transaction IDs. A background worker's commit would reuse one. */
+  readonly isReadOnly: boolean;
 }
 
 /** The configuration files of a member's PostgreSQL. */
@@ -107,9 +111,9 @@ export class Configuration {
   }
 
   /** Brings the files in line with `pinned` and with the user's files. Returns true if the server must reload. */
-  pin({ standbyNames, source, admitsStandbys, admitsClients, hostRules }: Pinned): boolean {
+  pin({ standbyNames, source, admitsStandbys, admitsClients, hostRules, isReadOnly }: Pinned): boolean {
     const commit = REMOTE_APPLY.test(this.#userSettings.read()) ? 'remote_apply' : 'on';
-    const settings = `synchronous_standby_names = ${quoted(standbyNames)}\nprimary_conninfo = ${quoted(source)}\nsynchronous_commit = ${commit}\n`;
+    const settings = `synchronous_standby_names = ${quoted(standbyNames)}\nprimary_conninfo = ${quoted(source)}\nsynchronous_commit = ${commit}\n${isReadOnly ? READ_ONLY_SETTINGS : ''}`;
     const own = this.#userRules.read();
     const rules = [
       '# Written by Barista. Edit pg_hba.conf instead.',

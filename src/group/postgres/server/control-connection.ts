@@ -25,6 +25,9 @@ export const LOCKED = '55P03';
 /** The rows of `pg_stat_activity`. The view itself also reads catalogs, on which users may hold locks. */
 export const ACTIVITY = 'pg_stat_get_activity(null)';
 
+/** The ID of the role of Barista's own session, which needs no catalog either. */
+export const OWN_ROLE_ID = '(select usesysid from pg_stat_get_activity(pg_backend_pid()))';
+
 /** The databases that Barista connects to, in order. A restore of `pg_dumpall --clean` drops one at a time. */
 export const DATABASES = ['postgres', 'template1'] as const;
 

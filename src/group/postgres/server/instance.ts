@@ -187,7 +187,7 @@ export class Instance {
     // A role that was altered is reported on its own, and its connection must stay open for the repair.
     if (isSuperuser !== true) return;
     if (this.archiver.observe(await this.row(ARCHIVE_QUERY))) this.postmaster.reload();
-    if (this.role !== 'primary') return;
+    if (this.role !== 'primary' || this.#pinned.isReadOnly) return;
     if (!this.#isRoleProtected && (await this.row(IS_ROLE_DROPPABLE))[0] === true) await this.row(PROTECT_ROLE);
     this.#isRoleProtected = true;
     if (this.verifier === null) return;

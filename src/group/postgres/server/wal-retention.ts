@@ -3,8 +3,9 @@ import { join } from 'node:path';
 import { messageOf } from '../../../base/errors.js';
 import { freeBytes } from '../../../disk/node/free-bytes.js';
 import { formatLsn, type Lsn, parseLsn } from '../failover/timeline.js';
-import { ControlConnection, OWN_SLOT, QueryError } from './control-connection.js';
+import { ACTIVITY, ControlConnection, OWN_ROLE_ID, OWN_SLOT, QueryError } from './control-connection.js';
 import type { Instance } from './instance.js';
+import type { WalClaims } from './wal-claims.js';
 
 /** The slot is advanced at most once in this many milliseconds, and by at least this many bytes. */
 const ADVANCE_MS = 150;
@@ -31,6 +32,10 @@ const CREATE_SLOT = `select pg_drop_replication_slot(slot_name) from ${SLOT} and
 const READ_SLOT = `select restart_lsn::text, pg_size_bytes(current_setting('wal_keep_size')),
   pg_size_bytes(current_setting('max_slot_wal_keep_size')) from ${SLOT} and ${IS_USABLE}`;
 
+/** The temporary slots of the copies that members take. A member that hangs or falls behind keeps its slot. */
+const COPY_SLOTS = `pg_get_replication_slots() join ${ACTIVITY} on pid = active_pid
+  where temporary and usesysid = ${OWN_ROLE_ID} and application_name = 'pg_basebackup'`;
+
 interface Slot {
   readonly lsn: Lsn;
   /** The bytes that PostgreSQL keeps without the slot, and the most that the user lets a slot keep. */
@@ -47,11 +52,12 @@ export interface StandbyPositions {
 }
 
 /**
- * Keeps the WAL that the commit quorum and the streaming standbys still need. Standbys keep it too, because one of them
- * may be the next primary. The slot never holds more WAL than the disk has free space.
+ * Keeps the WAL that the commit quorum, the streaming standbys and the members that take a copy still need. Standbys keep
+ * it too, because one of them may be the next primary. The slot never holds more WAL than the disk has free space.
  */
 export class WalRetention {
   readonly #data: string;
+  readonly #claims: WalClaims;
   /** Null until it has been read. */
   #slot: Slot | null = null;
   #movedAt = Number.NEGATIVE_INFINITY;
@@ -59,34 +65,47 @@ export class WalRetention {
   #failure: string | null = null;
   /** True from giving up WAL that the commit quorum needs, until the quorum has passed it. */
   #hasGivenUp = false;
+  /** True while a member takes a copy whose WAL does not fit. */
+  #isCopyInVain = false;
   readonly #standbys = new Map<string, { readonly lsn: Lsn; readonly seenAt: number }>();
   /** Until then, standbys that the primary has not seen yet may be about to connect. */
   #settledAt: number | null = null;
 
-  constructor(data: string) {
+  constructor(data: string, claims: WalClaims) {
     this.#data = data;
+    this.#claims = claims;
   }
 
   get keptFrom(): Lsn | undefined {
     return this.#slot?.lsn;
   }
 
-  /** Why the WAL that the commit quorum needs is not kept; null if it is. */
+  /** Why the WAL that the commit quorum or a copy needs is not kept; null if it is. */
   get problem(): string | null {
     const what = 'it cannot keep the WAL that its standbys need, so commits may have to wait for a new copy';
     if (this.#failure !== null) return `${what}: ${this.#failure}`;
-    return this.#hasGivenUp ? `${what}: free disk space, and check max_slot_wal_keep_size` : null;
+    const advice = 'free disk space, and check max_slot_wal_keep_size';
+    if (this.#hasGivenUp) return `${what}: ${advice}`;
+    return this.#isCopyInVain ? `it cannot keep the WAL that a member needs to finish its copy: ${advice}` : null;
   }
 
   /** Call it for each new run of the server. */
   reset(): void {
     [this.#slot, this.#failure, this.#hasGivenUp, this.#settledAt] = [null, null, false, null];
     this.#movedAt = Number.NEGATIVE_INFINITY;
+    this.#isCopyInVain = false;
     this.#standbys.clear();
+    this.#claims.reset();
   }
 
-  /** Call it periodically at a primary whose WAL ends at `end`. */
-  keepAtPrimary(instance: Instance, end: Lsn, { streaming, quorum }: StandbyPositions): Promise<void> {
+  /** Call it periodically at a primary whose WAL ends at `end`. `others` are the members that acknowledge no commits. */
+  async keepAtPrimary(
+    instance: Instance,
+    end: Lsn,
+    positions: StandbyPositions,
+    others: readonly number[],
+  ): Promise<void> {
+    const { streaming, quorum } = positions;
     const now = performance.now();
     this.#settledAt ??= now + RECONNECT_MS;
     for (const [name, lsn] of streaming) this.#standbys.set(name, { lsn, seenAt: now });
@@ -95,11 +114,17 @@ export class WalRetention {
     const kept = this.#slot?.lsn ?? 0;
     const needed = quorum ?? kept;
     const lagging = [...this.#standbys.values()].map(({ lsn }) => lsn).filter((lsn) => lsn < needed);
-    const wanted = [...(now < this.#settledAt ? [kept] : []), ...lagging, needed];
+    const { claimed, recent } = this.#claims.update(this.#slot === null ? [] : others, kept, end);
+    const wanted = [...(now < this.#settledAt ? [kept] : []), ...lagging, ...claimed, ...recent, needed];
     const target = this.#oldestThatFits(wanted, end);
     if (this.#slot !== null && target > needed) this.#hasGivenUp = true;
     else if (quorum !== null && quorum >= kept) this.#hasGivenUp = false;
-    return this.#advance(instance, this.#slot === null ? 0 : target);
+    this.#isCopyInVain = claimed.some((lsn) => lsn < target);
+
+    await this.#advance(instance, this.#slot === null ? 0 : target);
+    if (this.#slot === null || others.length === 0 || instance.isRoleDamaged) return;
+    const oldest = formatLsn(Math.max(end - this.#room, 0));
+    await instance.row(`select count(pg_terminate_backend(pid)) from ${COPY_SLOTS} and restart_lsn < '${oldest}'`);
   }
 
   /** Call it periodically at a standby. `wanted` is the primary's `keptFrom`. */
@@ -129,11 +154,16 @@ export class WalRetention {
 
   /** Returns the lowest of the positions from which the WAL can be kept; `end` if there is none. */
   #oldestThatFits(positions: readonly Lsn[], end: Lsn): Lsn {
+    const room = this.#room;
+    return Math.min(end, ...positions.filter((lsn) => end - lsn <= room));
+  }
+
+  /** The most bytes of WAL that may be kept. */
+  get #room(): number {
     const { keptBytes = 0, bytesMax = 0 } = this.#slot ?? {};
     const spare = freeBytes(join(this.#data, 'pg_wal')) - RESERVE_BYTES;
     // The slot moves in steps, so it may trail by that much even if no standby lags.
-    const room = Math.max(Math.min(spare, bytesMax), keptBytes, 2 * ADVANCE_BYTES_MIN);
-    return Math.min(end, ...positions.filter((lsn) => end - lsn <= room));
+    return Math.max(Math.min(spare, bytesMax), keptBytes, 2 * ADVANCE_BYTES_MIN);
   }
 
   /** It uses the open connection, because the slot must also move while the server admits no new one. */

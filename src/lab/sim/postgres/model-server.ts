@@ -41,6 +41,8 @@ interface ServerMachine {
 interface Running {
   role: 'primary' | 'standby';
   isHung: boolean;
+  /** True once new transactions get IDs that no earlier primary has assigned. */
+  hasSkippedXids: boolean;
   /** For a primary: the configuration in effect, the position that each standby has flushed, and the commits that wait. */
   config: PrimaryConfig | null;
   readonly flushed: Map<number, Lsn>;
@@ -113,10 +115,16 @@ export class ModelServer implements Server {
 
   /** Commits a transaction at a primary. It is acknowledged when enough standbys have flushed it. */
   commit(): WalRecord {
+    this.#useXid();
     const record = this.#data.append();
     this.#running?.waiting.push(record);
     this.#acknowledge();
     return record;
+  }
+
+  #useXid(): void {
+    if (this.#running?.hasSkippedXids === false)
+      this.#world.checker.fail(`member ${this.#machine.number} commits under an ID that may have been assigned before`);
   }
 
   /** Streams some WAL, if the server is a standby that reaches its source. */
@@ -289,6 +297,7 @@ export class ModelServer implements Server {
       role,
       config,
       isHung: false,
+      hasSkippedXids: false,
       flushed: new Map(),
       waiting: [],
       source: null,
@@ -376,8 +385,9 @@ export class ModelServer implements Server {
     this.#perform('promote', done, [fork, open], () => this.#data.history);
   }
 
-  primaryStatus(config: PrimaryConfig, _flushes: boolean, done: Done<PrimaryStatus>): void {
+  primaryStatus(config: PrimaryConfig, flushes: boolean, done: Done<PrimaryStatus>): void {
     this.#query(done, (running) => {
+      if (flushes) this.#useXid();
       const isConfigured = running.config?.voters.join() === config.voters.join();
       // A reload takes effect a moment later.
       if (!isConfigured) this.#world.after(this.#world.duration(), () => Object.assign(running, { config }));
@@ -386,13 +396,17 @@ export class ModelServer implements Server {
         flushed: this.#data.lsn,
         standbys: new Map(running.flushed),
         xid: 0,
-        hasWaitingWrites: false,
+        hasCommitted: false,
+        waits: { writers: 0, forLock: false, forDisk: false, forStandbys: false },
       };
     });
   }
 
-  skipXids(_xid: number, done: Done<void>): void {
-    this.#query(done, () => undefined);
+  skipXids(_xid: number, done: Done<number>): void {
+    this.#query(done, (running) => {
+      running.hasSkippedXids = true;
+      return 0;
+    });
   }
 
   checkpoint(done: Done<void>): void {

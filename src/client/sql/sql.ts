@@ -122,8 +122,9 @@ export interface SqlDatabase extends SqlCalls<SqlReadOptions> {
    */
   begin(options?: SqlOptions): Promise<SqlTransaction>;
   /**
-   * Compares the members' copies of the database, and resolves to the members that differ from the majority. Those
-   * repair themselves by fetching a copy. Writes are blocked meanwhile, for about a second per gigabyte.
+   * Compares the members' copies of the database, and resolves to the members that differ from the majority of the
+   * intact copies. Those repair themselves by fetching a copy. Writes are blocked meanwhile, for about a second per
+   * gigabyte.
    */
   check(options?: GroupCallOptions): Promise<readonly SqlDifference[]>;
   /** Writes an online backup of the database to an SQLite file. It reflects the state of the contacted member. */

@@ -260,6 +260,8 @@ export interface Probe {
   readonly mayQuiesce?: boolean;
   /** The services that the sender runs, named as their options: `sql`, `postgres`. Absent: release 0.4.0 or earlier. */
   readonly services?: readonly string[];
+  /** The number of SQL databases that the sender could not serve as the leader. Absent: none, or release 0.7.0 or earlier. */
+  readonly unserved?: number;
 }
 
 /** Raft messages from one member to another. */

@@ -97,6 +97,7 @@ function offlineHost({ sql }: GroupState, applied: number): DatabaseHost {
     sql,
     applied,
     self: 0,
+    startedAt: { index: 0, epoch: 0 },
     commit: (_commit, done) => refuse(done),
     confirm: (_timeoutMs, done) => refuse(done),
     waitForApplied: (_index, done) => refuse(done),

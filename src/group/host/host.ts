@@ -278,8 +278,9 @@ export class GroupHost {
   }
 
   /**
-   * Transfers leadership if this member has it. The default target is the most up-to-date voter, which spares the group
-   * an election timeout after a clean shutdown. `among` limits that choice. Returns false if there is no target.
+   * Transfers leadership if this member has it. The default target is the most up-to-date of the voters that can serve
+   * the most databases, which spares the group an election timeout after a clean shutdown. `among` limits that choice.
+   * Returns false if there is no target.
    */
   transferLeadership(to: MemberNumber | null = null, among?: readonly MemberNumber[]): boolean {
     const { epoch } = this.#member;
@@ -288,10 +289,13 @@ export class GroupHost {
       ([number]) =>
         this.members.get(number)?.part === 'voter' && this.#parts.peers.runsFewerServices?.(number) !== true,
     );
-    // Two members that cannot serve must not pass the leadership back and forth beside one that can.
+    // Earlier releases do not report that they cannot serve, and must not be tried again beside one that can.
     const lateness = (number: MemberNumber): number =>
       number !== this.#transfer?.to ? 0 : this.#transfer.epoch === epoch ? -1 : 1;
-    const [best] = matches.sort(([one, a], [other, b]) => b - a || lateness(one) - lateness(other));
+    const unserved = (number: MemberNumber): number => this.#parts.peers.unservedAt?.(number) ?? 0;
+    const [best] = matches.sort(
+      ([one, a], [other, b]) => unserved(one) - unserved(other) || b - a || lateness(one) - lateness(other),
+    );
     const next = to ?? best?.[0];
     if (next === undefined) return false;
     this.#transfer = { to: next, epoch };

@@ -305,6 +305,7 @@ export class LocalMember {
       // The failover of PostgreSQL needs a leader, and its clients' queries would not wake the group.
       staysAwake: hasPostgres,
       services: [...(databases === undefined ? [] : ['sql' as const]), ...(hasPostgres ? ['postgres' as const] : [])],
+      unserved: () => databases?.unserved ?? 0,
       electionMs: limits.electionMs,
       save: (contacts, done) => {
         this.#identity = { ...(this.#identity ?? identity), contacts };
@@ -338,7 +339,8 @@ export class LocalMember {
       confirm: (timeoutMs, done) => host.confirm(timeoutMs, done),
       waitForApplied: (index, done, timeoutMs) => host.waitForApplied(index, done, timeoutMs),
       atLeader: (request, here, done) => host.atLeader(request, here, done),
-      transferLeadership: (among) => host.transferLeadership(null, among),
+      transferLeadership: () => network.yieldForDatabases(),
+      startedAt: { index: host.last.index, epoch: host.last.epoch },
       self: host.self,
       askOthers: (request, done) => this.#databasePeers.askOthers(host, request, done),
       copySql: (request, from, done) => this.#databasePeers.copyFromOthers(host, request, from, done),

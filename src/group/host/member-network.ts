@@ -33,7 +33,16 @@ export const RAFT_CALL_MS = 2_000;
 export interface MemberNetworkParts
   extends Pick<
     ProberParts,
-    'isJoining' | 'staysAwake' | 'services' | 'electionMs' | 'timers' | 'log' | 'linkedAt' | 'locate' | 'save'
+    | 'isJoining'
+    | 'staysAwake'
+    | 'services'
+    | 'unserved'
+    | 'electionMs'
+    | 'timers'
+    | 'log'
+    | 'linkedAt'
+    | 'locate'
+    | 'save'
   > {
   readonly identity: Identity;
   readonly reach: (replica: string, address: Address) => GroupConnection;
@@ -92,6 +101,15 @@ export class MemberNetwork implements GroupPeers {
 
   runsFewerServices(number: MemberNumber): boolean {
     return this.#host !== null && this.#prober.services.advantageOf(this.#host, number) < 0;
+  }
+
+  unservedAt(number: MemberNumber): number {
+    return this.#prober.unservedAt(number);
+  }
+
+  /** Transfers leadership to a voter that can serve more SQL databases. Returns false if there is none. */
+  yieldForDatabases(): boolean {
+    return this.#prober.yieldForDatabases();
   }
 
   start(host: GroupHost): void {

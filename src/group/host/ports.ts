@@ -4,7 +4,7 @@ import type { Answer } from '../machine/group-state.js';
 import type { SqlCommit } from '../machine/sql-commit.js';
 import type { SqlState } from '../machine/sql-state.js';
 import type { OrderName } from '../raft/election-policy.js';
-import type { MemberEntry, MemberNumber } from '../raft/entry.js';
+import type { MemberEntry, MemberNumber, Position } from '../raft/entry.js';
 import type { Batch } from '../raft/local-state.js';
 import type { Message } from '../raft/message.js';
 import type { GroupRecords, MemberState } from '../raft/records.js';
@@ -107,6 +107,8 @@ export interface GroupDatabases {
   /** The databases that a `flush` still waits for. */
   readonly unflushed: readonly string[];
   readonly symptoms: readonly Symptom[];
+  /** The number of databases that this member could not serve as the leader. */
+  readonly unserved: number;
   sql(request: SqlRequest, done: Done<SqlReply>): void;
   copySql(request: SqlCopyRequest, done: Done<SqlCopyChunk>): void;
   sqlDatabases(request: SqlDatabasesRequest, done: Done<readonly SqlDatabaseState[]>): void;
@@ -132,8 +134,10 @@ export interface DatabaseHost {
    * elections.
    */
   atLeader(request: SqlRequest, here: SqlHandler, done: Done<SqlReply>): void;
-  /** Transfers leadership if this member has it, to one of `among` if given. Returns false if there is no such voter. */
-  transferLeadership(among?: readonly MemberNumber[]): boolean;
+  /** Transfers leadership to a voter that can serve more databases than this leader. Returns false if there is none. */
+  transferLeadership(): boolean;
+  /** The end of the log when this member started. */
+  readonly startedAt: Position;
   /** The number of this member. */
   readonly self: MemberNumber;
   /** Sends a request to every other member that stores data. A failed call yields a null reply. */
@@ -174,6 +178,8 @@ export interface GroupPeers {
   readonly mayQuiesce?: boolean;
   /** True if a peer would return the leadership, because it runs fewer services than this member. Absent: none does. */
   runsFewerServices?(number: MemberNumber): boolean;
+  /** The number of SQL databases that a peer could not serve as the leader. Absent: none. */
+  unservedAt?(number: MemberNumber): number;
   /** Forwards a command to the leader. */
   propose(leader: MemberEntry, command: Uint8Array, timeoutMs: number, done: Done<Answer>, since?: number): void;
   /** Asks the leader for the read index: the index that a linearizable read must wait for. */

@@ -14,6 +14,8 @@ import { optionsOf, type Service, Services } from './services.js';
 const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
 /** The followers of a quiet group probe each other in one of this many rounds, which keeps their connections open. */
 const QUIET_ROUNDS = 60;
+/** The number of unserved databases that a member reports while it is out of service: more than a group can have. */
+const ALL_DATABASES = 1_000;
 
 export interface ProberParts {
   readonly self: MemberNumber;
@@ -23,6 +25,8 @@ export interface ProberParts {
   /** True if this member never lets the group go quiet. */
   readonly staysAwake: boolean;
   readonly services: readonly Service[];
+  /** Returns the number of SQL databases that this member could not serve as the leader. */
+  readonly unserved: () => number;
   readonly electionMs: number;
   readonly timers: Timers;
   readonly log: Log;
@@ -45,8 +49,8 @@ export interface ProberParts {
 
 /**
  * Probes every other member once per two election timeouts. Probes spread the addresses of members that have moved,
- * the version that each member reads, its services, which members cannot be reached, and whether the group may go quiet.
- * They do not need a leader.
+ * the version that each member reads, its services, how many SQL databases it cannot serve, which members cannot be
+ * reached, and whether the group may go quiet. They do not need a leader.
  */
 export class Prober {
   readonly addresses: AddressBook;
@@ -58,6 +62,7 @@ export class Prober {
   readonly #inFlight = new Map<string, boolean>();
   /** The peers whose last probe agreed that the group may go quiet. */
   readonly #agreeing = new Set<MemberNumber>();
+  readonly #unserved = new Map<MemberNumber, number>();
   #quietRounds = 0;
   /** The leader's heartbeats since the group went quiet. All followers have the same count. */
   #quietHeartbeats = 0;
@@ -99,7 +104,34 @@ export class Prober {
   /** A member that has just started knows no leader, so its first probe wakes the group before it would campaign. */
   get #agrees(): boolean {
     const hasLeader = this.#host !== null && this.#host.leader !== null;
-    return hasLeader && !this.#parts.staysAwake && this.reachability.unreachable.length === 0;
+    const isHealthy = this.reachability.unreachable.length === 0 && this.#parts.unserved() === 0;
+    return hasLeader && !this.#parts.staysAwake && isHealthy;
+  }
+
+  /** The number of SQL databases that a peer could not serve as the leader, according to its last probe. */
+  unservedAt(number: MemberNumber): number {
+    return this.reachability.reaches(number) === false ? ALL_DATABASES : (this.#unserved.get(number) ?? 0);
+  }
+
+  /**
+   * Transfers leadership to a voter that can serve more SQL databases. Each transfer interrupts the tree and the keys.
+   * The successor must be strictly better, so leadership does not circle when every member has a database in trouble.
+   */
+  yieldForDatabases(): boolean {
+    const host = this.#host;
+    if (host === null) return false;
+    const own = this.#parts.unserved();
+    const better = [...host.members.keys()].filter(
+      (number) =>
+        this.services.runsSql(host, number) &&
+        this.unservedAt(number) < own &&
+        !this.reachability.isHarderToReach(number),
+    );
+    if (!host.transferLeadership(null, better)) return false;
+
+    // The successor must know of this member's trouble before it looks for a successor itself.
+    this.#spread();
+    return true;
   }
 
   /** Handles a peer's probe, and returns the reply. */
@@ -223,16 +255,20 @@ export class Prober {
   #ownProbe(): Probe {
     const addresses = this.#host === null ? [] : this.addresses.gossip(this.#host.members);
     const { unreachable } = this.reachability;
-    return { version: GROUP_VERSION, addresses, unreachable, mayQuiesce: this.#agrees, services: this.#parts.services };
+    const { services } = this.#parts;
+    const unserved = this.#host?.isRunning === false ? ALL_DATABASES : this.#parts.unserved();
+    const probe = { version: GROUP_VERSION, addresses, unreachable, mayQuiesce: this.#agrees, services };
+    return unserved === 0 ? probe : { unserved, ...probe };
   }
 
-  #receive(from: MemberNumber, { version, addresses, unreachable, mayQuiesce, services }: Probe): void {
+  #receive(from: MemberNumber, { version, addresses, unreachable, mayQuiesce, services, unserved = 0 }: Probe): void {
     const members = this.#host?.members;
     if (members === undefined) return;
     if (this.addresses.merge(addresses, members, members.get(this.#parts.self))) this.#spread();
     if (!members.has(from)) return;
     this.#setVersion(from, version);
     this.services.reported(from, services);
+    this.#unserved.set(from, unserved);
     if (mayQuiesce === true) this.#agreeing.add(from);
     else this.#agreeing.delete(from);
     this.reachability.reported(from, unreachable);

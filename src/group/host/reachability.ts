@@ -75,6 +75,11 @@ export class Reachability {
     return best;
   }
 
+  /** True if more members fail to reach the peer than this member, so that the peer would return the leadership. */
+  isHarderToReach(peer: MemberNumber): boolean {
+    return this.#failuresTo(peer) > this.#failuresTo(this.#self);
+  }
+
   /** The number of live members that cannot reach a member. */
   #failuresTo(number: MemberNumber): number {
     const reports = [...this.#reports.values()].filter(({ unreachable }) => unreachable.includes(number));

@@ -45,6 +45,11 @@ export class Services {
     }, 0);
   }
 
+  /** False before the peer's first probe. */
+  runsSql(host: Host, peer: MemberNumber): boolean {
+    return this.#runs(host, peer, 'sql');
+  }
+
   /** A peer that does not report its services is taken to run those of this member, and those with data. */
   #runs(host: Host, peer: MemberNumber, service: Service): boolean {
     const services = this.#reported.get(peer);

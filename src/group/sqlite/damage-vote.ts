@@ -2,8 +2,8 @@ import type { Log } from '../../base/log.js';
 import { backoffMs } from '../../base/retry/backoff.js';
 import type { DatabaseHost } from '../host/ports.js';
 import type { MemberNumber } from '../raft/entry.js';
-import type { Verdict } from './database-checks.js';
 import { type Doubt, readDoubt, removeDoubt, writeDoubt } from './process/doubt-file.js';
+import type { Verdict } from './verdict.js';
 
 /** The pause in milliseconds before a vote that has decided nothing is repeated. It doubles up to the maximum. */
 const REVOTE_MS = 2_000;
@@ -20,14 +20,14 @@ export interface VoteParts {
   readonly onDoubt: (isInDoubt: boolean) => void;
   /** Sets the file aside, and copies the database from one of `sources`. */
   readonly replace: (why: string, sources: readonly MemberNumber[]) => void;
-  /** Accepts a damaged file as it is. */
+  /** Accepts a file that has failed its checksums as it is. */
   readonly accept: () => void;
 }
 
 /**
  * Decides whether a member replaces its copy of a database. A checksum mismatch shows that two copies differ, but not
  * which one is damaged. So the member serves nothing from its copy until the members have compared theirs, and replaces
- * it only if a majority agrees on another.
+ * it only if the vote finds a better one.
  */
 export class DamageVote {
   readonly #parts: VoteParts;
@@ -47,6 +47,11 @@ export class DamageVote {
     return this.#doubt !== null;
   }
 
+  /** True if the local file has failed its checksums since the last vote. */
+  get hasFailed(): boolean {
+    return this.#doubt?.isCertain === true;
+  }
+
   get isDisputed(): boolean {
     return this.#isDisputed;
   }
@@ -61,15 +66,17 @@ export class DamageVote {
     const { name, path, log, onDoubt } = this.#parts;
     const before = this.#doubt;
     this.#doubt = { index: Math.max(index, before?.index ?? 0), isCertain: isCertain || before?.isCertain === true };
-    if (before !== null) return;
-
-    const what = isCertain ? 'its file is damaged' : `entry ${index} does not match its pages`;
-    log.warn({ database: name, code: 'ERR_CORRUPT' }, `comparing database ${name} with the other members: ${what}`);
     try {
-      writeDoubt(path, this.#doubt);
+      if (before?.isCertain !== this.#doubt.isCertain) writeDoubt(path, this.#doubt);
     } catch {
       // The process has already recorded a mismatch, and it finds a damaged file again.
     }
+    if (before !== null) return;
+
+    const what = isCertain
+      ? 'its file is damaged, or another program has written to it'
+      : `entry ${index} does not match its pages`;
+    log.warn({ database: name, code: 'ERR_CORRUPT' }, `comparing database ${name} with the other members: ${what}`);
     this.#votes = { count: 0, dueAt: Number.NEGATIVE_INFINITY };
     onDoubt(true);
   }
@@ -92,24 +99,26 @@ export class DamageVote {
     });
   }
 
-  decide({ index, copies, majority, differing }: Verdict): void {
-    const { path, host, replace, accept } = this.#parts;
+  decide({ index, copies, right, differing, isDamaged }: Verdict): void {
+    const { name, path, host, log, replace, accept } = this.#parts;
     const doubt = this.#doubt;
-    const sources = majority.filter((member) => member !== host.self);
-    const table = differing.find(({ member }) => member === host.self)?.table;
-    if (sources.length > copies / 2 && (table !== undefined || doubt?.isCertain === true)) {
-      replace(table === undefined ? 'its file is damaged' : `${table} differs from that of the other members`, sources);
-      // The doubt stays on disk until the copy is installed.
-      return this.#settle();
-    }
-
-    const isCleared = majority.includes(host.self) && (doubt?.isCertain !== true || copies === 1);
-    if (!isCleared) {
-      this.#isDisputed ||= copies > 1 && (doubt !== null || (majority.length === 0 && differing.length > 0));
+    if (!right.includes(host.self)) {
+      const table = differing.find(({ member }) => member === host.self)?.table;
+      if (right.length > 0 && (table !== undefined || this.hasFailed)) {
+        replace(table === undefined ? 'its file is damaged' : `${table} differs from that of the other members`, right);
+        // The doubt stays on disk until the copy is installed.
+        return this.#settle();
+      }
+      this.#isDisputed ||= copies > 1 && (doubt !== null || (right.length === 0 && differing.length > 0));
       return;
     }
+
     this.#isDisputed = false;
     if (doubt === null || index <= doubt.index) return;
+    if (isDamaged) {
+      const message = `database ${name} fails its checksums, and no member has a better copy: serving it as it is`;
+      log.warn({ database: name, code: 'ERR_CORRUPT' }, `${message}. Compare it with a backup`);
+    } else log.info({ database: name }, `the comparison has confirmed this member's copy of database ${name}`);
     if (doubt.isCertain) accept();
     removeDoubt(path);
     this.#settle();

@@ -2,10 +2,10 @@ import { BaristaError } from '../../base/errors.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { SqlReply, SqlRequest } from '../host/calls.js';
 import type { DatabaseHost, SqlHandler } from '../host/ports.js';
-import { decodeAnswer, encodeAnswer, encodeParameters, NO_COUNTS } from '../machine/sql-values.js';
-import type { MemberNumber } from '../raft/entry.js';
-import { UNREADABLE } from './process/table-digests.js';
+import { encodeAnswer, encodeParameters, NO_COUNTS } from '../machine/sql-values.js';
+import { type Digest, decodeDigest, encodeDigest, encodeTables } from './process/table-digests.js';
 import { restartedError } from './proposals.js';
+import { type Verdict, verdictOf } from './verdict.js';
 
 /** The number of recent digests that are kept for the other members. */
 const KEPT = 8;
@@ -13,36 +13,28 @@ const KEPT = 8;
 const OTHERS_MS = 60_000;
 const ANSWER_BYTES_MAX = 8 * 1024 * 1024;
 
-/** The encoded checksum of each table's pages; null if the database process could not compute them. */
-type Digest = Uint8Array | null;
+/** The text of a request for a digest with its condition. Release 0.7.0 and earlier ignore it, and do not send it. */
+const WITH_CONDITION = 'with condition';
+
+/** Null if the digest could not be computed now. */
+type Known = Digest | null;
 
 interface Check {
-  digest: Digest | undefined;
-  readonly waiting: ((digest: Digest) => void)[];
-}
-
-/** The result of a check, as one member sees it. */
-export interface Verdict {
-  readonly index: number;
-  /** The number of members that store the database. */
-  readonly copies: number;
-  /** The members whose copies are equal and are a majority; empty if there are none. */
-  readonly majority: readonly MemberNumber[];
-  /** The members that differ from the majority, each with its first differing table. Without a majority: from any other. */
-  readonly differing: readonly { readonly member: MemberNumber; readonly table: string }[];
+  digest: Known | undefined;
+  readonly waiting: ((digest: Known) => void)[];
 }
 
 export interface CheckParts {
   readonly database: string;
   readonly host: DatabaseHost;
   /** Computes the digest of the database at `index`, the last applied entry. */
-  readonly computeDigest: (index: number, done: (digest: Digest) => void) => void;
+  readonly computeDigest: (index: number, done: (digest: Known) => void) => void;
   readonly onVerdict: (verdict: Verdict) => void;
 }
 
 /**
  * Compares the members' copies of a database at one log index. Each member computes its digest and requests the
- * others'; the majority is taken to be correct.
+ * others'.
  */
 export class DatabaseChecks {
   readonly #parts: CheckParts;
@@ -84,11 +76,16 @@ export class DatabaseChecks {
   }
 
   /** Serves another member's request for the digest at an index. */
-  answer({ after }: SqlRequest, done: Done<SqlReply>): void {
+  answer({ after, text }: SqlRequest, done: Done<SqlReply>): void {
     const check = this.#checks.get(after);
     const unknown = new BaristaError('ERR_SNAPSHOT', `there is no digest at ${after}`, { advice: 'Check again.' });
     if (check === undefined) return done(fail(unknown));
-    whenKnown(check, (digest) => done(digest === null ? fail(unknown) : succeed({ index: after, answer: digest })));
+    whenKnown(check, (digest) => {
+      if (digest !== null && text === WITH_CONDITION)
+        return done(succeed({ index: after, answer: encodeDigest(digest) }));
+      // An earlier release would give a vote to any digest that it receives.
+      done(digest?.condition === 'sound' ? succeed({ index: after, answer: encodeTables(digest) }) : fail(unknown));
+    });
   }
 
   #start(index: number): Check {
@@ -100,13 +97,13 @@ export class DatabaseChecks {
     return check;
   }
 
-  #compare(index: number, own: Digest, done: Done<SqlReply>): void {
+  #compare(index: number, own: Known, done: Done<SqlReply>): void {
     const { host, database, onVerdict } = this.#parts;
-    const request = { ...DIGEST_REQUEST, database, after: index, budgetMs: OTHERS_MS };
+    const request = { ...DIGEST_REQUEST, text: WITH_CONDITION, database, after: index, budgetMs: OTHERS_MS };
     host.askOthers(request, (others) => {
       const all = [
         { member: host.self, digest: own },
-        ...others.map(({ member, reply }) => ({ member, digest: reply?.answer ?? null })),
+        ...others.map(({ member, reply }) => ({ member, digest: reply === null ? null : decodeDigest(reply.answer) })),
       ];
       const verdict = verdictOf(index, all);
       onVerdict(verdict);
@@ -116,22 +113,6 @@ export class DatabaseChecks {
       done(succeed({ index, answer: answer as Uint8Array }));
     });
   }
-}
-
-function verdictOf(index: number, all: readonly { readonly member: MemberNumber; readonly digest: Digest }[]): Verdict {
-  const known = all.flatMap(({ member, digest }) => (digest === null ? [] : [{ member, digest: Buffer.from(digest) }]));
-  const equalTo = (digest: Buffer): typeof known => known.filter((other) => other.digest.equals(digest));
-  // A copy that can be read is never replaced by one that cannot.
-  const readable = known.filter(({ digest }) => !digest.includes(UNREADABLE));
-  const right = (readable.length > 0 ? readable : known).find(({ digest }) => equalTo(digest).length > all.length / 2);
-
-  const differing = known.flatMap(({ member, digest }) => {
-    const other = right ?? known.find((one) => !one.digest.equals(digest));
-    const table = other === undefined ? null : firstDifference(digest, other.digest);
-    return table === null ? [] : [{ member, table }];
-  });
-  const majority = right === undefined ? [] : equalTo(right.digest).map(({ member }) => member);
-  return { index, copies: all.length, majority, differing };
 }
 
 /** The unused fields of a member's own request. */
@@ -149,15 +130,7 @@ const DIGEST_REQUEST = {
   isAgain: false,
 } as const;
 
-function whenKnown({ digest, waiting }: Check, done: (digest: Digest) => void): void {
+function whenKnown({ digest, waiting }: Check, done: (digest: Known) => void): void {
   if (digest === undefined) waiting.push(done);
   else done(digest);
-}
-
-/** The first table whose checksum differs; null if there is none. */
-function firstDifference(digest: Uint8Array, right: Uint8Array): string | null {
-  const sumsOf = (bytes: Uint8Array): ReadonlyMap<string, unknown> =>
-    new Map(decodeAnswer(bytes, Number).rows.map(([name, sum]) => [name as string, sum]));
-  const [ours, theirs] = [sumsOf(digest), sumsOf(right)];
-  return [...new Set([...theirs.keys(), ...ours.keys()])].find((name) => ours.get(name) !== theirs.get(name)) ?? null;
 }

@@ -3,7 +3,6 @@ import { dirname } from 'node:path';
 import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
-import type { Cancel } from '../../base/time.js';
 import { freeBytes } from '../../disk/node/free-bytes.js';
 import { removeLeftover } from '../../disk/node/remove-leftover.js';
 import { writeWhole } from '../../disk/node/write-whole.js';
@@ -13,30 +12,29 @@ import type { DatabaseReaders } from './database-readers.js';
 import type { DatabaseWriter } from './database-writer.js';
 import { type FileNote, writeNote } from './process/file-note.js';
 import { PAGE_BYTES, PAGES_AT } from './process/page-file.js';
+import { sumsOf, writeSums } from './process/page-sums.js';
 import type { DatabaseSystem } from './system.js';
 
 /** The delay before a failed copy is retried, in milliseconds. */
 const PAUSE_MS = 1_000;
-/** How often a leader that is still copying its database tries to transfer leadership, in milliseconds. */
-const YIELD_MS = 10_000;
 
 /** The disk space to leave free beside a copy, so that the member can keep writing its log. */
 const ROOM_BYTES = 32 * 1024 * 1024;
 
 type Fetched = SqlCopyChunk & { readonly from: number };
+/** A downloaded copy: its last chunk, which has its log index, and the checksums of its pages. */
+type Downloaded = SqlCopyChunk & { readonly sums: Uint8Array };
 type RequestChunk = (request: SqlCopyRequest, from: number | null, done: Done<Fetched>) => void;
 
-/**
- * Downloads a copy of a database from another member into a file: from `source`, unless that is null. Returns the
- * last chunk, which has the copy's log index.
- */
+/** Downloads a copy of a database from another member into a file: from `source`, unless that is null. */
 function fetchCopy(
   database: string,
   path: string,
   ask: RequestChunk,
   source: number | null,
-  done: Done<SqlCopyChunk>,
+  done: Done<Downloaded>,
 ): void {
+  const sums: Uint8Array[] = [];
   let file: number;
   try {
     rmSync(path, { force: true });
@@ -44,7 +42,7 @@ function fetchCopy(
   } catch (thrown) {
     return done(fail(toBaristaError(thrown, 'ERR_STORAGE')));
   }
-  const end: Done<SqlCopyChunk> = (outcome) => {
+  const end: Done<Downloaded> = (outcome) => {
     closeSync(file);
     if (!outcome.ok) removeLeftover(path);
     done(outcome);
@@ -56,13 +54,14 @@ function fetchCopy(
       if (offset === 0 && !hasRoomFor(path, chunk.length)) return end(fail(new NoRoom(chunk.length)));
       try {
         writeWhole(file, chunk.bytes, 0, chunk.bytes.length, offset);
+        sums.push(sumsOf(chunk.bytes, PAGE_BYTES));
         const next = offset + chunk.bytes.length;
         if (next < chunk.length) return take(chunk.copy, next, chunk.from);
         fsyncSync(file);
       } catch (thrown) {
         return end(fail(toBaristaError(thrown, 'ERR_STORAGE')));
       }
-      end(succeed(chunk));
+      end(succeed({ sums: Buffer.concat(sums), ...chunk }));
     });
   take(0, 0, source);
 }
@@ -98,12 +97,13 @@ function isComplete(path: string): boolean {
  * Installs a copy as the file of a closed database. `keepOld` may move the old file first. Returns the reason if the
  * copy is incomplete or the disk fails, and otherwise null.
  */
-function installCopy(copy: string, path: string, note: FileNote, keepOld: () => void): string | null {
+function installCopy(copy: string, path: string, note: FileNote, sums: Uint8Array, keepOld: () => void): string | null {
   try {
     if (note.pages > 0 && !isComplete(copy)) return 'it is not a complete SQLite file';
     keepOld();
     for (const name of ['-wal', '-shm', '-note', '-sums', '-doubt']) rmSync(`${path}${name}`, { force: true });
     renameSync(copy, path);
+    writeSums(path, sums);
     writeNote(path, note);
     return null;
   } catch (thrown) {
@@ -131,9 +131,7 @@ export class DatabaseCopier {
   #isDamaged = false;
   /** The members that are known to have a correct copy, and have not been asked yet. */
   #sources: number[] = [];
-  #isLeader = false;
   #isClosed = false;
-  #cancelYield: Cancel = () => undefined;
 
   constructor(parts: DatabaseCopierParts, writer: DatabaseWriter, readers: DatabaseReaders) {
     this.#parts = parts;
@@ -155,18 +153,11 @@ export class DatabaseCopier {
     const fields = isDamaged ? { database: name, code: 'ERR_CORRUPT' } : { database: name };
     log.warn(fields, `copying database ${name} from another member: ${why}`);
     this.#readers.restart();
-    this.#yieldLeadership();
     this.#writer.pause(() => this.#tryOnce());
-  }
-
-  lead(isLeader: boolean): void {
-    this.#isLeader = isLeader;
-    this.#yieldLeadership();
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#cancelYield();
   }
 
   #tryOnce(): void {
@@ -187,7 +178,7 @@ export class DatabaseCopier {
       };
       // The other member may be just as far behind.
       const isRecent = outcome.ok && index >= this.#writer.expected;
-      const refusal = isRecent ? installCopy(`${path}-new`, path, note, keepOld) : null;
+      const refusal = isRecent ? installCopy(`${path}-new`, path, note, outcome.value.sums, keepOld) : null;
       if (refusal !== null) log.warn({ database: name }, `a copy of database ${name} cannot be used: ${refusal}`);
       if (!outcome.ok && outcome.error instanceof NoRoom) {
         this.#needed = outcome.error.bytes;
@@ -201,13 +192,5 @@ export class DatabaseCopier {
       this.#isInProgress = false;
       this.#writer.resume();
     });
-  }
-
-  /** Transfers leadership, because copying a large database takes minutes. */
-  #yieldLeadership(): void {
-    this.#cancelYield();
-    if (!this.#isLeader || !this.#isInProgress) return;
-    this.#cancelYield = this.#parts.system.timers.after(YIELD_MS, () => this.#yieldLeadership());
-    this.#parts.host.transferLeadership(this.#sources.length > 0 ? this.#sources : undefined);
   }
 }

@@ -36,6 +36,8 @@ type OnResult = (answer: Uint8Array | null, report: Report, isPart: boolean) => 
 
 const NO_REPORT: Report = { done: [], changes: [], commits: 0, isTransaction: false };
 
+type Opened = FileNote & { readonly wasChanged?: boolean };
+
 export type NewCommand = SqlCommand extends infer O ? (O extends SqlCommand ? Omit<O, 'id'> : never) : never;
 
 export interface WriterEvents {
@@ -49,6 +51,8 @@ export interface WriterEvents {
   readonly onLacking: (why: string) => void;
   /** Called when an entry gives other pages here than at its leader. `isOwnDamage`: the local file is the cause. */
   readonly onMismatch: (index: number, isOwnDamage: boolean) => void;
+  /** Called when the file is not as the checkpoint at `index` has left it. */
+  readonly onChanged: (index: number) => void;
 }
 
 /**
@@ -66,6 +70,8 @@ export class DatabaseWriter {
   /** Set while the writer is paused so that its file can be replaced. It is called once the process has exited. */
   #paused: (() => void) | null = null;
   #isStopped = false;
+  /** True if the last process could not open the file, because it is damaged. */
+  #isRejected = false;
   /** The `flushed` and `reached` indexes of the file's note. */
   #flushed = 0;
   #reached = 0;
@@ -98,6 +104,8 @@ export class DatabaseWriter {
   #isCheckpointing = false;
   /** True if the process has reported a long WAL. */
   #isLogLong = false;
+  /** True if the file has pages of entries that only the next checkpoint records. */
+  #isFileAhead = false;
   #mayNotCheckpointUntil = 0;
   /** Since when readers have been blocking a checkpoint; null if they are not. */
   #refusedAt: number | null = null;
@@ -135,6 +143,11 @@ export class DatabaseWriter {
     return this.#isOpen && this.#paused === null && !this.#isLacking;
   }
 
+  /** True while the file is being replaced, or cannot be opened. */
+  get hasNoCopy(): boolean {
+    return this.#paused !== null || this.#isRejected;
+  }
+
   /** True after a crash during a checkpoint, until the entries whose pages may be in the file have been replayed. */
   get isTorn(): boolean {
     return this.last < this.#reached;
@@ -144,7 +157,7 @@ export class DatabaseWriter {
    * True if a checkpoint is due. The leader pauses writes for it, because uncommitted pages must not reach the file.
    */
   get isCheckpointDue(): boolean {
-    return this.#isLogLong || this.#isCheckpointUrgent;
+    return this.#isLogLong || this.#isCheckpointUrgent || (this.#isFileAhead && this.last > this.#flushed);
   }
 
   /** True if memory use or log compaction needs a checkpoint. Only then may it delay readers. */
@@ -243,7 +256,7 @@ export class DatabaseWriter {
   }
 
   /**
-   * Computes the table checksums at `index`, the last applied entry. Yields null if that is impossible, as during log
+   * Computes the encoded digest at `index`, the last applied entry. Yields null if that is impossible, as during log
    * replay when the file has later entries.
    */
   digest(index: number, done: (digest: Uint8Array | null) => void): void {
@@ -291,11 +304,18 @@ export class DatabaseWriter {
       if (answer === null) return;
       if (answer[0] === 1) {
         this.#refusedAt = null;
+        this.#isFileAhead = false;
         return this.#markFlushed(index);
       }
       this.#mayNotCheckpointUntil = now + CHECKPOINT_PAUSE_MS;
       if (this.#isCheckpointUrgent) this.#refusedAt ??= now;
     });
+  }
+
+  /** Takes the database as it is, although its file has failed its checksums. */
+  accept(): void {
+    this.#isFileAhead = true;
+    this.execute({ kind: 'accept' }, () => undefined);
   }
 
   /** Kills the process. Its successor has only the committed changes. */
@@ -309,12 +329,15 @@ export class DatabaseWriter {
   /** Kills the process, and calls `paused` once the file may be replaced. `resume` starts the next process. */
   pause(paused: () => void): void {
     this.#paused = paused;
-    if (this.#process === null) paused();
-    else this.restart();
+    if (this.#process !== null) return this.restart();
+    // The source of the copy may be waiting for these.
+    for (const { done } of this.#digests.splice(0)) done(null);
+    paused();
   }
 
   resume(): void {
     this.#paused = null;
+    this.#isRejected = false;
     this.#start();
   }
 
@@ -346,12 +369,16 @@ export class DatabaseWriter {
   }
 
   #opened({ done }: Report): void {
-    const note = JSON.parse(Buffer.from(done[0]?.answer ?? []).toString()) as FileNote;
+    const note = JSON.parse(Buffer.from(done[0]?.answer ?? []).toString()) as Opened;
     this.#isOpen = true;
+    this.#isRejected = false;
     this.#reached = note.reached;
     this.#index = note.flushed;
     this.#markFlushed(note.flushed);
     if (!this.isComplete) return this.#events.onLacking(`its file has only the entries up to ${note.flushed}`);
+    if (note.wasChanged === true) this.#events.onChanged(note.flushed);
+    // The member kills a process that is about to execute statements on such a file.
+    if (this.#isKilled || !this.#isOpen) return;
     for (const entry of this.#entries) {
       this.#digestBefore(entry.index);
       this.#put(entry);
@@ -365,6 +392,7 @@ export class DatabaseWriter {
   #onExit(why: string): void {
     this.#process = null;
     this.#isKilled = false;
+    this.#isRejected = why === FILE_DAMAGED && !this.#isOpen;
     this.#isOpen = false;
     this.#drop(why);
     if (this.#paused !== null) return this.#paused();

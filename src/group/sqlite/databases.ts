@@ -106,6 +106,10 @@ export class MemberDatabases implements GroupDatabases {
     return [...this.#databases.values()].flatMap(({ symptoms }) => symptoms);
   }
 
+  get unserved(): number {
+    return [...this.#databases.values()].filter(({ isUnserved }) => isUnserved).length;
+  }
+
   apply(index: number, epoch: number, commit: SqlCommit): void {
     const { database: name, isDrop } = commit;
     if (this.#host === null) this.#early.push({ index, epoch, commit });

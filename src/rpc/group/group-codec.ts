@@ -437,13 +437,15 @@ const probe: Codec<Probe> = structOf<Probe>('MemberProbe')
   .optional(5, 'dialedPort', port, (probe) => probe.dialed?.port ?? null)
   .optional(6, 'mayQuiesce', bool)
   .optional(7, 'services', list(clusterName))
-  .build((version, addresses, unreachable, host, port, mayQuiesce, services) => ({
+  .optional(8, 'unserved', count)
+  .build((version, addresses, unreachable, host, port, mayQuiesce, services, unserved) => ({
     version,
     addresses,
     unreachable,
     ...(host === null || port === null ? {} : { dialed: { host, port } }),
     ...(mayQuiesce === null ? {} : { mayQuiesce }),
     ...(services === null ? {} : { services }),
+    ...(unserved === null ? {} : { unserved }),
   }));
 
 export const tellRequest: Codec<RaftRequest> = structOf<RaftRequest>('TellRequest')

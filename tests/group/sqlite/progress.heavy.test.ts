@@ -1,130 +1,32 @@
-import { closeSync, cpSync, existsSync, openSync, readFileSync, rmSync, truncateSync, writeSync } from 'node:fs';
+import { cpSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { connect, Lock } from '../../../src/client/library.js';
-import { runHere } from '../../cli/here.js';
+import { describe, expect, test } from 'vitest';
+import { Lock } from '../../../src/client/library.js';
 import { onlyLong } from '../../support/length.js';
-import { Servers } from '../host/servers.js';
+import { changeAmount, changeSilently, changeUnnoticed, overwrite, PATIENT, photos, Shop, SLOW, SOON } from './shop.js';
 
 /* SQL databases with damaged files, blocked checkpoints and lost members, and what the status says meanwhile. */
-
-const PATIENT = { timeoutMs: 90_000 };
-const SOON = { timeout: 90_000, interval: 250 };
-const SLOW = { timeout: 300_000 };
-const photos = (count) =>
-  `with recursive n(i) as (select 1 union all select i + 1 from n where i < ${count}) insert into photos select zeroblob(100000) from n`;
-
-/** A group with one order, which member `a` leads. */
-class Shop extends Servers {
-  static async open(ids = ['a', 'b', 'c']) {
-    const shop = new Shop('progress', ids, ['--sql', '--metrics-port', '0']);
-    onTestFinished(() => shop.end());
-    await shop.start();
-    await shop.found();
-    shop.db = (await shop.clientOf(ids)).group.sql('shop');
-    await shop.db.exec(
-      "create table orders(what); insert into orders values ('pay 1000'); create table photos(bytes)",
-      PATIENT,
-    );
-    await shop.lead('a');
-    return shop;
-  }
-
-  addressOf(id) {
-    return `127.0.0.1:${this.running.get(id).port}`;
-  }
-
-  async clientOf(ids) {
-    const client = await connect({ endpoints: ids.map((id) => this.addressOf(id)) });
-    onTestFinished(() => client.close());
-    return client;
-  }
-
-  barista(...words) {
-    return runHere([...words, '--at', this.at]);
-  }
-
-  lead(id) {
-    return expect.poll(async () => (await this.barista('group', 'move-leader', id)).status, SOON).toBe(0);
-  }
-
-  fileOf(id) {
-    return join(this.folder, id, 'group/sql/shop/data.db');
-  }
-
-  /** Gets the order into the database files. A vacuum that frees many pages makes a checkpoint due. */
-  async checkpoint() {
-    await this.db.run(photos(100), [], PATIENT);
-    // A follower must see the database at its largest.
-    await this.ordersAt(this.ids);
-    await this.db.run('delete from photos', [], PATIENT);
-    await this.db.run('vacuum', [], PATIENT);
-    const isFlushed = (id) =>
-      existsSync(`${this.fileOf(id)}-note`) && JSON.parse(readFileSync(`${this.fileOf(id)}-note`)).flushed > 0;
-    await expect.poll(() => this.ids.every(isFlushed), SOON).toBe(true);
-  }
-
-  /** Changes a member's file while it is stopped, so that no cache hides that. */
-  async damage(id, change) {
-    this.kill(id);
-    await this.running.get(id).child;
-    change(this.fileOf(id));
-    await this.restart(id);
-  }
-
-  async ordersAt(ids) {
-    const read = async (id) => {
-      const rows = await (await this.clientOf([id])).group.sql('shop').all('select what from orders', [], PATIENT);
-      return rows.map(({ what }) => what);
-    };
-    return Promise.all(ids.map(read));
-  }
-
-  get setAside() {
-    return this.ids.filter((id) => existsSync(join(this.folder, id, 'group/sql-before')));
-  }
-
-  async expectRepaired(id, orders) {
-    await expect.poll(() => this.setAside, SOON).toEqual([id]);
-    await expect.poll(() => this.ordersAt(this.ids), SOON).toEqual(this.ids.map(() => orders));
-    expect(await this.db.check(PATIENT)).toEqual([]);
-    expect(this.setAside).toEqual([id]);
-  }
-
-  async expectSymptom(id, kind, words) {
-    await expect.poll(async () => (await this.barista('group', 'status')).out, SOON).toMatch(words);
-    expect((await this.barista('group', 'status')).status).toBe(1);
-    expect(await this.statusOf(id, '/ready')).toBe(503);
-    expect((await this.page(id, '/metrics')).text).toMatch(new RegExp(`symptom="${kind}"[^ ]* [1-9]`));
-  }
-
-  untilHealthy() {
-    return expect.poll(async () => (await this.barista('group', 'status')).status, SOON).toBe(0);
-  }
-}
-
-function overwrite(path, text, at) {
-  const file = openSync(path, 'r+');
-  writeSync(file, text, at);
-  closeSync(file);
-}
-
-const changeAmount = (path) => overwrite(path, '9999', readFileSync(path, 'latin1').indexOf('pay 1000') + 4);
-/** A file of an earlier release has no checksums, and gets them from its damaged pages. */
-const changeUnnoticed = (path) => {
-  changeAmount(path);
-  truncateSync(`${path}-sums`);
-};
 
 describe('two healthy copies outvote', () => {
   test('a damaged leader, whose change to the damaged row is never replicated', SLOW, async () => {
     const shop = await Shop.open();
     await shop.checkpoint();
-    await shop.damage('a', changeAmount);
+    await shop.damage('a', changeSilently);
+    await shop.lead('a');
+    await shop.db.run("insert into orders select what || ' euros' from orders", [], PATIENT);
+    await shop.expectRepaired('a', ['pay 1000', 'pay 1000 euros']);
+  });
+
+  onlyLong('a damaged leader, also if the next change overwrites the damage', SLOW, async () => {
+    const shop = await Shop.open();
+    await shop.checkpoint();
+    await shop.damage('a', changeSilently);
     await shop.lead('a');
     await shop.db.run("update orders set what = what || ' euros'", [], PATIENT);
-    await shop.expectRepaired('a', ['pay 1000 euros']);
+    await expect.poll(() => shop.ordersAt(shop.ids), SOON).toEqual(shop.ids.map(() => ['pay 1000 euros']));
+    expect(await shop.db.check(PATIENT)).toEqual([]);
+    expect(shop.setAside.filter((id) => id !== 'a')).toEqual([]);
   });
 
   for (const id of ['a', 'b']) {

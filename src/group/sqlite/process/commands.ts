@@ -39,9 +39,9 @@ function executeBatch(database: Database, commands: readonly SqlCommand[], repor
     if (some.length > 0) report(database.execute(some));
 }
 
-/** The first report of a writer: the file's note, as the result of command 0. */
+/** The first report of a writer: the file's note and `wasChanged`, as the result of command 0. */
 export function openedReport(database: Database): Report {
-  return reportOf(database, 0, Buffer.from(JSON.stringify(database.note)));
+  return reportOf(database, 0, Buffer.from(JSON.stringify({ wasChanged: database.wasChanged, ...database.note })));
 }
 
 function reportOf(database: Database, id: number, answer: Uint8Array): Report {

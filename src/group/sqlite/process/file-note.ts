@@ -1,4 +1,4 @@
-import { closeSync, existsSync, ftruncateSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readFileSync, readSync, statSync, truncateSync } from 'node:fs';
 import { replaceFile } from '../../../disk/node/replace-file.js';
 import { PAGE_BYTES, PAGES_AT } from './page-file.js';
 
@@ -34,19 +34,28 @@ export function writeNote(path: string, note: FileNote): void {
   replaceFile(`${path}-note`, `${JSON.stringify(note)}\n`);
 }
 
+/** True if a database file was written after its note. Barista itself ends each checkpoint with the note. */
+export function isNewerThanNote(path: string): boolean {
+  return statSync(path).mtimeMs > statSync(`${path}-note`).mtimeMs;
+}
+
+/** The length that the header of a database file names; null if the file is missing, or too short for a header. */
+export function declaredBytes(path: string): number | null {
+  if (!existsSync(path)) return null;
+  const file = openSync(path, 'r');
+  try {
+    const header = Buffer.alloc(32);
+    return readSync(file, header, 0, 32, 0) < 32 ? null : header.readUInt32BE(PAGES_AT) * PAGE_BYTES;
+  } finally {
+    closeSync(file);
+  }
+}
+
 /**
  * Extends a file to the length in its header. A crash during a checkpoint may have left it shorter, and SQLite would
  * reject it.
  */
 export function lengthenFile(path: string): void {
-  if (!existsSync(path)) return;
-  const file = openSync(path, 'r+');
-  try {
-    const header = Buffer.alloc(32);
-    if (readSync(file, header, 0, 32, 0) < 32) return;
-    const bytes = header.readUInt32BE(PAGES_AT) * PAGE_BYTES;
-    if (statSync(path).size < bytes) ftruncateSync(file, bytes);
-  } finally {
-    closeSync(file);
-  }
+  const bytes = declaredBytes(path);
+  if (bytes !== null && statSync(path).size < bytes) truncateSync(path, bytes);
 }

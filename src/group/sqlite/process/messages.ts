@@ -36,12 +36,12 @@ export type SqlCommand =
   | ({ readonly kind: 'put'; readonly id: number; readonly changes: Uint8Array } & PartOfCommit)
   /** Checkpoints everything up to `index`, the last entry, into the database file, and flushes it. */
   | { readonly kind: 'checkpoint'; readonly id: number; readonly index: number }
-  /** Returns a checksum for each table. */
-  | { readonly kind: 'digest'; readonly id: number }
-  /** Copies the current database to a file. */
+  /** `digest` returns the encoded `Digest`. `accept` renews the checksums of the pages that fail them. */
+  | { readonly kind: 'digest' | 'accept'; readonly id: number }
+  /** Copies the current database to a file, and verifies the copy. */
   | { readonly kind: 'copy'; readonly id: number; readonly path: string };
 
-/** The result of a `put` that does not match because a page of the file is damaged. It is 0 for any other mismatch. */
+/** The result of a `put` or a `copy` that has met a damaged page of the file. It is 0 for any other mismatch of a `put`. */
 export const OWN_DAMAGE = 2;
 
 export interface PartOfCommit {
@@ -82,6 +82,7 @@ const KINDS: readonly SqlCommand['kind'][] = [
   'copy',
   'replace',
   'digest',
+  'accept',
 ];
 
 /** Shared by all messages, because allocating a small buffer takes longer than filling it. */

@@ -172,8 +172,11 @@ export class PageFile {
     const kept = this.#cachedContent(page);
     if (kept !== null) content.set(kept);
     else if (frame !== undefined) this.#readFrame(frame, content);
-    else if (readSync(this.#data, content, 0, PAGE_BYTES, (page - 1) * PAGE_BYTES) < PAGE_BYTES) return null;
-    else this.hasReadDamage ||= !this.#sums.matches(page, content);
+    else {
+      const bytes = readSync(this.#data, content, 0, PAGE_BYTES, (page - 1) * PAGE_BYTES);
+      this.hasReadDamage ||= !this.#sums.matches(page, content.subarray(0, bytes));
+      if (bytes < PAGE_BYTES) return null;
+    }
     return content;
   }
 
@@ -246,8 +249,24 @@ export class PageFile {
     this.#sums.close();
   }
 
-  /** Copies the current database to another file. */
-  copyTo(path: string): void {
+  /** Throws `DamagedFile` if another program has reset the WAL, so that the pages are no longer where they were. */
+  verifyLog(): void {
+    this.#follow(this.#index.read());
+  }
+
+  /** The pages in use that fail their checksums. The WAL supersedes the file's version of a page. */
+  failingPages(file = this.#data): readonly number[] {
+    return this.#sums.failing(this.count, file).filter((page) => !this.#frames.has(page));
+  }
+
+  /** Takes the failing pages as they are. */
+  accept(): void {
+    this.#sums.record(this.failingPages(), this.count);
+  }
+
+  /** Copies the current database to another file. Returns false if a page of the copy fails its checksum. */
+  copyTo(path: string): boolean {
+    this.verifyLog();
     copyFileSync(this.#path, path, constants.COPYFILE_FICLONE);
     const copy = openSync(path, 'r+');
     try {
@@ -256,6 +275,7 @@ export class PageFile {
         const content = this.readCommitted(page, this.#before);
         if (content !== null) writeWhole(copy, content, 0, PAGE_BYTES, (page - 1) * PAGE_BYTES);
       }
+      return this.failingPages(copy).length === 0;
     } finally {
       closeSync(copy);
     }
@@ -264,15 +284,16 @@ export class PageFile {
   /** Records that the whole WAL is checkpointed. SQLite may overwrite it from now on. */
   checkpointed(): void {
     this.#sums.record(this.#frames.keys(), this.count);
-    this.#follow(this.#index.read());
     this.#frames.clear();
+    this.#follow(this.#index.read());
     this.#checkpointed = this.#seen.frames;
   }
 
   /** Detects a WAL restart, and returns the first unread frame. */
   #follow(state: WalState): number {
     if (!state.salt.equals(this.#seen.salt) || state.frames < this.#seen.frames) {
-      this.#frames.clear();
+      // These pages have reached the file without their checksums, and perhaps without being committed.
+      if (this.#frames.size > 0) throw new DamagedFile('another program has checkpointed the database');
       this.#checkpointed = 0;
       this.#seen = { ...state, frames: 0, pages: this.#seen.pages };
     }

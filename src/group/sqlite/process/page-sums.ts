@@ -1,14 +1,39 @@
-import { closeSync, constants, fstatSync, fsyncSync, ftruncateSync, openSync, readSync, rmSync } from 'node:fs';
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  fsyncSync,
+  ftruncateSync,
+  openSync,
+  readSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { crc32 } from 'node:zlib';
 import { writeWhole } from '../../../disk/node/write-whole.js';
 
 const SUM_BYTES = 4;
+/** The number of pages per read when a whole file is verified. */
+const PAGES_AT_ONCE = 256;
 /** A file without checksums gets them at once up to this size. In a larger one, each page gets its own when it changes. */
 const SUMMED_BYTES_MAX = 256 * 1024 * 1024;
 
-/** Call it when a database file is replaced, or is accepted as it is. */
+/** Call it when a database file is replaced. */
 export function removeSums(path: string): void {
   rmSync(`${path}-sums`, { force: true });
+}
+
+/** Returns the checksums of whole pages, as the file stores them. */
+export function sumsOf(pages: Uint8Array, pageBytes: number): Uint8Array {
+  const sums = Buffer.alloc(Math.floor(pages.length / pageBytes) * SUM_BYTES);
+  for (let page = 0; page < sums.length / SUM_BYTES; page++)
+    sums.writeUInt32LE(crc32(pages.subarray(page * pageBytes, (page + 1) * pageBytes)), page * SUM_BYTES);
+  return sums;
+}
+
+/** Durably stores the checksums of a database file that no process has open. */
+export function writeSums(path: string, sums: Uint8Array): void {
+  writeFileSync(`${path}-sums`, sums, { mode: 0o600, flush: true });
 }
 
 /**
@@ -45,7 +70,25 @@ export class PageSums {
     return !this.#read(page) || this.matches(page, this.#page);
   }
 
-  /** Durably stores the checksums of pages that were just written to a database of `count` pages. */
+  /** Returns the pages up to `count` that fail their checksums in the open `file`: the database file, or a copy of it. */
+  failing(count: number, file = this.#data): readonly number[] {
+    const { length } = this.#page;
+    const pages = Buffer.alloc(PAGES_AT_ONCE * length);
+    const sums = Buffer.alloc(PAGES_AT_ONCE * SUM_BYTES);
+    const failing: number[] = [];
+    for (let first = 0; first < count; first += PAGES_AT_ONCE) {
+      const read = readSync(file, pages, 0, pages.length, first * length);
+      const known = Math.floor(readSync(this.#file, sums, 0, sums.length, first * SUM_BYTES) / SUM_BYTES);
+      for (let at = 0; at < Math.min(known, count - first); at++) {
+        const sum = sums.readUInt32LE(at * SUM_BYTES);
+        const page = pages.subarray(at * length, Math.min((at + 1) * length, read));
+        if (sum !== 0 && sum !== crc32(page)) failing.push(first + at + 1);
+      }
+    }
+    return failing;
+  }
+
+  /** Durably stores the checksums of pages that were just written to a database of `count` pages, or are accepted. */
   record(pages: Iterable<number>, count: number): void {
     for (const page of pages) {
       if (page > count) continue;

@@ -20,7 +20,7 @@ use_node() {
 }
 
 # Debian packages that the tests and `npm run gen` need.
-test_packages=(postgresql pgbouncer thrift-compiler python3-thrift gcc libc6-dev rsync openssl systemd bsdutils util-linux
+test_packages=(postgresql pgbouncer pgbackrest thrift-compiler python3-thrift gcc libc6-dev rsync openssl systemd bsdutils util-linux
   nginx chromium fonts-dejavu-core fonts-liberation prometheus haproxy iproute2 nftables)
 
 # Installs the Debian packages that are missing. Without root or apt-get it names them, and the tests that need them fail.

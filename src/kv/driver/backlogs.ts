@@ -23,6 +23,8 @@ interface Wait {
   readonly lacking: VersionVector;
   /** How many were hidden then. A transfer that begins again and again does not exceed that. */
   readonly hidden: number;
+  /** True if the transfer of these writes has already begun again. It may do so once, as when another peer takes over. */
+  readonly isRepeated: boolean;
   readonly claimed: VersionVector;
   /** How long the peer has been connected since, up to its last sign of life. */
   readonly ms: number;
@@ -47,7 +49,9 @@ export class Backlogs {
       if (lacking === null) continue;
       const last = this.#waits.get(link.peer);
       const hidden = core.status.hiddenFrom(senderFor(core, link));
-      const wait = { lacking, hidden, claimed, ms: 0, unconfirmedMs: 0, ...sampleOf(link, now) };
+      const isSame = last !== undefined && isUnclaimed(last, { lacking, claimed });
+      const isRepeated = isSame && (last.isRepeated || hidden < last.hidden);
+      const wait = { lacking, hidden, isRepeated, claimed, ms: 0, unconfirmedMs: 0, ...sampleOf(link, now) };
       waits.set(link.peer, last !== undefined && isStill(last, wait) ? prolonged(last, link, now) : wait);
     }
     this.#waits = waits;
@@ -75,10 +79,14 @@ function sampleOf({ contact, pulls }: Peer, now: number): Pick<Wait, 'at' | 'sig
   return { at: now, signs: contact.signs, awaited: pulls.awaited };
 }
 
-/** True if none of the awaited writes has arrived, and the peer still has some. It may have lost its disk. */
-function isStill(wait: Wait, { lacking, hidden, claimed }: Pick<Wait, 'lacking' | 'hidden' | 'claimed'>): boolean {
-  const isOffered = !claimed.dominates(lacking.meet(wait.lacking));
-  return isOffered && hidden <= wait.hidden && wait.claimed.dominates(claimed.meet(wait.lacking));
+/** True if none of the awaited writes has arrived. */
+function isStill(wait: Wait, now: Pick<Wait, 'lacking' | 'hidden' | 'claimed'>): boolean {
+  return isUnclaimed(wait, now) && (wait.isRepeated ? now.hidden <= wait.hidden : now.hidden === wait.hidden);
+}
+
+/** True if none of the awaited writes is claimed, and the peer still has some. It may have lost its disk. */
+function isUnclaimed(wait: Wait, { lacking, claimed }: Pick<Wait, 'lacking' | 'claimed'>): boolean {
+  return !claimed.dominates(lacking.meet(wait.lacking)) && wait.claimed.dominates(claimed.meet(wait.lacking));
 }
 
 /** Adds the time since the last sample to a wait. */

@@ -273,6 +273,11 @@ export class ProgressCheck {
       if (arrival.batch.store !== null) inbound.reference.allowSnapshot(this.#sizesAt(inbound.sender));
       if ((arrival.batch.store?.entries ?? arrival.batch.writes).length === 0) continue;
       inbound.silentUpMs = 0;
+      // The writes of a blocked sender move if this peer passes them on.
+      for (const other of site.from.values()) {
+        const isPassedOn = arrival.batch.writes.some(({ origin }) => origin === other.sender.machine.origin);
+        if (isPassedOn || arrival.batch.store !== null) other.blockedMs = Math.min(other.blockedMs, LOOK_MS);
+      }
       if (site.begunAt !== null || !isDurable) continue;
       site.begunAt = this.#now;
       if (site.awaited.length > 0) site.awaited = [...new Set([...site.awaited, ...inbound.sender.showing.writes])];

@@ -50,6 +50,10 @@ export class BundleHandler<Op> implements BundleService<Op> {
     this.#imports.arriving();
   }
 
+  sending(peer: ReplicaId): void {
+    this.#imports.sending(peer);
+  }
+
   pullThrough(offer: BundleOffer, way: PeerConnection<Op>, done: Done<void>): void {
     const wrong = checkOffer(offer, this.#parts.replica());
     if (wrong === 'nothing') return done(succeed(undefined));

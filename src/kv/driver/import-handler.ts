@@ -55,6 +55,11 @@ export class ImportHandler<Op> {
     for (const reverse of this.#imports.values()) reverse.extend();
   }
 
+  /** Extends the deadline of a peer's push, because the request for its next batch may be queued behind its download. */
+  sending(peer: ReplicaId): void {
+    this.#live.get(peer)?.extend();
+  }
+
   close(): void {
     for (const reverse of this.#imports.values()) reverse.close();
   }

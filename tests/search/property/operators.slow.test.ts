@@ -5,21 +5,12 @@ import { playStory, runOperators, WORLDS } from './operators.js';
 const SEEDS = searchLength('BARISTA_OPERATORS', 40, 200);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
-/** Seeds that fail without harm. The search skips them, and each is an expected failure below. */
-const EXPECTED_FAILURES = [
-  // A replica abandons a part of a snapshot, and lists a delete in it as a conflict, as limits.md says. A put elsewhere
-  // had seen that delete, so the entry is superfluous. The values are right.
-  { world: 'apart', seed: 470104082, wrong: /^deletes-2 delete .* was seen, and is listed/ },
-];
-
 test.each(Object.keys(WORLDS))(
   'every write counts by its first stamp in the world "%s"',
   { timeout: 600_000 },
   (world) => {
     const tally = {};
-    const seeds = Array.from({ length: SEEDS }, (_, at) => FIRST_SEED + at).filter(
-      (seed) => !EXPECTED_FAILURES.some((it) => it.world === world && it.seed === seed),
-    );
+    const seeds = Array.from({ length: SEEDS }, (_, at) => FIRST_SEED + at);
     for (const seed of seeds) {
       const wrong = runOperators(seed, world, undefined, tally);
       if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
@@ -31,8 +22,8 @@ test.each(Object.keys(WORLDS))(
   },
 );
 
-test.each(EXPECTED_FAILURES)('seed $seed of the world $world fails without harm', ({ world, seed, wrong }) => {
-  expect(runOperators(seed, world)).toMatch(wrong);
+test('a delete in an abandoned snapshot is not listed once it has arrived', () => {
+  expect(runOperators(470104082, 'apart')).toBeNull();
 });
 
 test('replicas agree after each has abandoned the snapshot of another', () => {

@@ -15,6 +15,7 @@ interface Transport<Service> {
   readonly recorder: Recorder;
   readonly calls: {
     answer(service: Service, call: string, request: unknown, done: Done<never>): void;
+    arriving?(service: Service): void;
     detailOf(answer: object): number;
   };
   numberOf(call: string): number;
@@ -141,7 +142,10 @@ export class Channel<Service> {
     if (from.mutedUntil > scheduler.now) return recorder.fault('mute');
     const onPacket = (_bytes: number, isPartial: boolean): void => {
       // Progress reports travel over the same connection.
-      if (isPartial && !line.isSilent) line.arriving(this.caller.steadyMs);
+      if (!isPartial || line.isSilent || !line.arriving(this.caller.steadyMs)) return;
+      const { endpoint } = this.to;
+      if (endpoint !== null && !endpoint.process.isAsleep)
+        endpoint.process.run(() => this.#network.calls.arriving?.(endpoint.service));
     };
     const isSent = this.#network.send(this.#outbound, this, call.bytes, onPacket, () => this.#arrive(request));
     if (!isSent) return this.#breakLater();

@@ -30,11 +30,12 @@ export class Line {
     if (bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(1, bytes);
   }
 
-  /** Records that a part of a request has arrived. The caller gets periodic progress reports. */
-  arriving(now: number): void {
-    if (now < this.#reportedAt + PROGRESS_INTERVAL_MS) return;
+  /** Records that a part of a request has arrived. True if the caller gets one of its periodic progress reports. */
+  arriving(now: number): boolean {
+    if (now < this.#reportedAt + PROGRESS_INTERVAL_MS) return false;
     this.#reportedAt = now;
     this.#timeout.sending(now);
+    return true;
   }
 
   /** Records bytes of an answer. `isPartial`: more follow. */

@@ -43,6 +43,8 @@ export interface CallTable<Service, Connection> {
   readonly names: readonly string[];
   /** Dispatches a call to the service. */
   answer(service: Service, call: string, request: unknown, done: Done<never>): void;
+  /** Tells the service that a part of a large call has arrived, as a server does. */
+  arriving?(service: Service): void;
   /** Returns a connection whose calls go through the channel. */
   open(channel: Pick<Channel<Service>, 'call' | 'close'>): Connection;
   /**

@@ -20,6 +20,8 @@ import type { CallTable, Network } from './network.js';
 export interface ReplicaService extends Answering<KvOperation, Uint8Array> {
   /** Serves the group calls; absent: the replica has no group. */
   readonly group?: GroupService;
+  /** Extends the deadlines of imports, because a part of a large call has arrived. */
+  readonly arriving?: () => void;
 }
 export type ReplicaHost = Host<ReplicaService, SimConnection>;
 export type ReplicaNetwork = Network<ReplicaService, SimConnection>;
@@ -81,6 +83,7 @@ export const REPLICA_CALLS: CallTable<ReplicaService, SimConnection> = {
     const { group = NO_GROUP } = service;
     (group[name] as Answer).call(group, request, done);
   },
+  arriving: (service) => service.arriving?.(),
   open: (channel) => new SimConnection(channel),
   /** Encodes the message as a replica or client does. The bytes that `deflates` saves depend on the version of zlib. */
   bytesOf: (name: CallName | GroupCallName, what, message, deflates) => {

@@ -652,7 +652,7 @@ export class SimMachine {
 
   /** Returns the driver as a service. Reads are checked for availability, and replies to pulls may be Byzantine. */
   #service(driver: Driver, stalls: StallWatch, keeper: () => LinkKeeper | null): ReplicaService {
-    return withAnswers<KvOperation, Uint8Array>(served(driver, stalls, keeper), {
+    const answers = withAnswers<KvOperation, Uint8Array>(served(driver, stalls, keeper), {
       read: (request, done) => {
         const checked = this.#availabilityCheck.get(this.#replica as Core, request.key, done);
         driver.read(request, checked);
@@ -663,6 +663,7 @@ export class SimMachine {
       },
       pull: (request, done) => driver.pull(request, this.#maybeByzantine(request, done)),
     });
+    return { ...answers, arriving: driver.arriving };
   }
 
   /**

@@ -20,6 +20,7 @@ describe('sync under faults that never end', () => {
     [9200041, 'an idle replica loses power while it waits for the horizon'],
     [9300123, 'a link fails unnoticed'],
     [6165, 'the requests for an upload from behind NAT are queued behind a download'],
+    [129270069, 'a batch that is pushed from behind NAT takes longer than the timeout of a part'],
     [7388, 'a snapshot begins again, and is not stalled'],
     [7082, 'a third replica passes on the writes of a blocked one'],
   ])('makes progress in seed %i, in which %s', (seed) => {

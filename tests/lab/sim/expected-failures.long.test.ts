@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -9,6 +9,7 @@ import { generatePlan } from '../../../src/lab/sim/generate.js';
 import { DeterminismChecker } from '../../../src/lab/sim/merging.js';
 import { checkPlan } from '../../../src/lab/sim/verdict.js';
 import { CLI } from '../../support/barista.js';
+import { readPlan } from './plans.js';
 
 /*
  * Seeds that fail without losing data silently. Each test expects the checks that its seed violates, so it fails if the
@@ -22,6 +23,12 @@ async function violatedBy(options: string): Promise<string[]> {
   const words = [CLI, 'sim', ...options.split(' '), '--shrink-runs', '1', '--out', folder];
   const { stdout } = await execa(process.execPath, words, { reject: false });
   return stdout.match(/(?<=^violation )[\w-]+/gm) ?? [];
+}
+
+/** The same for a script in `expected-failures/`. */
+function violatedByScript(name: string): string[] {
+  const lines = readFileSync(new URL(`expected-failures/${name}.txt`, import.meta.url), 'utf8').split('\n');
+  return checkPlan(readPlan(lines), { checksum: (bytes) => crc32(bytes) }).violations.map(({ check }) => check);
 }
 
 // The tombstone only takes space. A run may end before a replica compacts again, as in the minute for which it pauses
@@ -42,12 +49,36 @@ test('seed 572533481 lists a late append instead of applying it', async () => {
 
 // One replica shows the pages of a lost sender, and has a notice for them. Only background repair passes them on, one key
 // at a time, and it has not finished within the rounds that the check allows.
-test('seed 9901410 ends without agreement', async () => {
-  expect(await violatedBy('--seed 9901410 --progress')).toEqual([expect.stringMatching(/^no-agreement/), 'deletes']);
+test('the pages of a lost sender end without agreement', () => {
+  expect(violatedByScript('pages-of-lost-sender')).toEqual([expect.stringMatching(/^no-agreement/), 'deletes']);
+});
+
+// The winner's replica has a clock that is fast by far more than its horizon, so the device's put arrives as if after a long
+// absence. The values are right. The script is seed 130042137, shrunk.
+test('a device is not told that its put has lost beyond the horizon', () => {
+  expect(violatedByScript('put-beyond-horizon')).toEqual(['device-conflicts']);
+});
+
+// A restricted sender has installed a snapshot that the receiver lacks, so its backlog has no earlier milestone. It becomes
+// readable in one step.
+test('seed 129270129 shows the backlog of a restricted replica late', async () => {
+  expect(await violatedBy('--seed 129270129 --progress')).toEqual(['write-is-not-readable-in-time']);
+});
+
+// A replica that restarts every six minutes has three writes of a retired sender. It has a notice for them, and shows them
+// after less than three horizons.
+test('seed 129270151 shows the last writes of a retired replica late', async () => {
+  expect(await violatedBy('--seed 129270151 --progress')).toEqual(['write-stays-hidden-beyond-the-horizon']);
+});
+
+// A replica is under five minutes old when a third one joins and shows that it lacks data. It counts as new, and waits.
+test('seed 129270417 begins a first sync in a young cluster', async () => {
+  const checks = ['whole-replica-refuses-its-own-users', 'whole-replica-says-it-is-behind'];
+  expect(await violatedBy('--seed 129270417 --progress')).toEqual(checks);
 });
 
 // A replica discards a peer's page while another peer's snapshot is arriving. The check counts its writes as stored.
-test.each([12220495, 12221738])('seed %i has no notice for a discarded page', async (seed) => {
+test.each([12220495, 12221738, 129270468, 129270737])('seed %i has no notice for a discarded page', async (seed) => {
   expect(await violatedBy(`--seed ${seed} --progress`)).toEqual(['a-stuck-transfer-has-no-notice']);
 });
 

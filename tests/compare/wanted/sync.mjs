@@ -1,5 +1,7 @@
 /** The wanted differences in first syncs, sessions and notices. wanted.mjs describes an entry. */
 
+import { isDeepStrictEqual } from 'node:util';
+
 const FIRST_SYNC_WAIT_MS = 5 * 60_000;
 const WRITES_AT_SHOP = /^(?:put|putIfAbsent|merge|delete|increment|highest|\w+Set|append|batch|checkAndPut|fill)$/;
 
@@ -82,6 +84,14 @@ function isNewShop(difference) {
   return uptimeMs < FIRST_SYNC_WAIT_MS || !hadData(difference);
 }
 
+/** True if the later release has only further keys, once the pages of a cut snapshot have waited for the horizon. */
+function showsPagesAtHorizon(difference) {
+  const { aspect, node, step, before, now, moments } = difference;
+  if (aspect !== 'values' || step[0] !== 'wait' || !isCut(difference) || typeof now !== 'object') return false;
+  const hasAll = Object.entries(before).every(([key, value]) => isDeepStrictEqual(now[key], value));
+  return hasAll && noticesAt(moments.now.slice(0, -1), serverOf(node)).includes('snapshot');
+}
+
 export const SYNC = [
   {
     after: '0.7.0',
@@ -136,6 +146,21 @@ export const SYNC = [
   {
     after: '0.6.0',
     changelog: 'A long sync showed nothing until all of it had arrived.',
-    matches: (difference) => isCut(difference) && hasOnly(difference, 'before', 'unclaimed'),
+    // What 0.6.0 still hid at the horizon became a gap.
+    matches: (difference) =>
+      isCut(difference) && ['unclaimed', 'gaps'].some((code) => hasOnly(difference, 'before', code)),
+  },
+  {
+    after: '0.6.0',
+    changelog: 'A snapshot began again after a restart',
+    matches: (difference) =>
+      isCut(difference) && difference.step[0] === 'restart' && hasOnly(difference, 'now', 'snapshot'),
+    diverges: true,
+  },
+  {
+    after: '0.6.0',
+    changelog: 'They are kept, and [appear](docs/reference/limits.md#unfinished-syncs).',
+    matches: showsPagesAtHorizon,
+    diverges: true,
   },
 ];

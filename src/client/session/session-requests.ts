@@ -32,7 +32,8 @@ export class SessionRequests {
     ask: Ask<T>,
     how?: Omit<AskOptions<T>, 'what' | 'deadline' | 'isEnough'>,
   ): Promise<T> {
-    const deadline = new Deadline(options.timeoutMs ?? this.defaults.timeoutMs, options.signal);
+    const timeoutMs = options.timeoutMs ?? this.defaults.timeoutMs;
+    const deadline = new Deadline(timeoutMs, options.signal);
     const onMissing = checkedOnMissing(options.onMissing ?? this.defaults.onMissing);
     const waitMs = checkedMs('waitMs', options.waitMs ?? this.defaults.waitMs);
 
@@ -45,15 +46,18 @@ export class SessionRequests {
 
     const begunAt = performance.now();
     const reply = await this.route.ask(ask, request);
-    return isMissing(reply) ? this.#repeat(reply, ask, request, { begunAt, until: begunAt + waitMs }) : reply;
+    if (!isMissing(reply)) return reply;
+    // A call that asks to wait beyond its own timeout is cut short by that.
+    const timesOut = options.waitMs !== undefined && waitMs > timeoutMs;
+    return this.#repeat(reply, ask, request, { begunAt, until: begunAt + waitMs, timesOut });
   }
 
-  /** Waits for the missing writes, and repeats the request. If time runs out, the result is the last refusal, and no timeout. */
+  /** Waits for the missing writes, and repeats the request. If time runs out, the result is the last refusal, unless `timesOut`. */
   async #repeat<T extends { readonly kind: string }>(
     first: T,
     ask: Ask<T>,
     request: AskOptions<T>,
-    { begunAt, until }: { readonly begunAt: number; readonly until: number },
+    { begunAt, until, timesOut }: { readonly begunAt: number; readonly until: number; readonly timesOut: boolean },
   ): Promise<T> {
     const { what, deadline, pin, isWrite = false } = request;
     // A write that times out may have been accepted, so it is repeated only if its reply can arrive in time.
@@ -68,11 +72,12 @@ export class SessionRequests {
         // embedded one replies within the same turn, so without a pause it would never receive what it needs.
         if (waits > 0) await pause(what, deadline, Math.min(leftMs, REPEAT_MS));
         await this.#waitFor(reply.missing, Math.ceil(Math.min(leftMs, deadline.leftMs, SLICE_MS)), deadline, pin);
-        if (deadline.leftMs <= reserveMs) break;
+        if (timesOut) deadline.check(what);
+        else if (deadline.leftMs <= reserveMs) break;
         isWriting = isWrite;
         reply = await this.route.ask(ask, request);
       } catch (thrown) {
-        if (isWriting || toBaristaError(thrown).code !== 'ERR_TIMEOUT') throw thrown;
+        if (timesOut || isWriting || toBaristaError(thrown).code !== 'ERR_TIMEOUT') throw thrown;
         break;
       }
     }

@@ -133,6 +133,7 @@ export const METHODS: readonly string[] = (Object.keys(FACES) as Face[]).flatMap
 export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'replica.serveDevices': 'tests/server/web/serve-devices.test.ts',
   'replica.dropArchived': 'tests/hub/retention.slow.test.ts',
+  'replica.waitForFirstSync': 'tests/system/cut-sync/new-or-not.test.ts',
   'replica.link': 'tests/client/library/embedded.test.ts',
   'replica.unlink': 'tests/client/library/embedded.test.ts',
   'replica.status': 'tests/client/library/embedded.test.ts',

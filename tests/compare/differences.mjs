@@ -1,4 +1,5 @@
-import { canonical, measureBytes, play } from './play.mjs';
+import { canonical } from './canonical.mjs';
+import { measureBytes, play } from './play.mjs';
 
 /** A figure has changed much if it has grown or shrunk by this factor, and by more than its slack. */
 const FACTOR = 1.5;

@@ -1,5 +1,6 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { canonical } from './canonical.mjs';
 import { scratchFolder } from './releases.mjs';
 import { LIMIT, PREFIXES, World } from './world.mjs';
 
@@ -112,12 +113,4 @@ function parsed(text) {
 
 function sorted(list) {
   return list.toSorted((a, b) => canonical(a).localeCompare(canonical(b)));
-}
-
-/** JSON whose fields are sorted, since their order means nothing. */
-export function canonical(value) {
-  const isRecord = (inner) => inner?.constructor === Object;
-  return JSON.stringify(value, (_, inner) =>
-    isRecord(inner) ? Object.fromEntries(Object.entries(inner).sort()) : inner,
-  );
 }

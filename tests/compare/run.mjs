@@ -1,8 +1,8 @@
 // Plays the same stories on a release and on the checkout, and prints the shortest story of each kind of difference.
 // docs/internals/testing/compare.md describes it.
 import { parseArgs } from 'node:util';
+import { canonical } from './canonical.mjs';
 import { differencesOf, shrink } from './differences.mjs';
-import { canonical } from './play.mjs';
 import { CHECKOUT, loadRelease, RELEASES } from './releases.mjs';
 import { describeStory, drawStory } from './stories.mjs';
 import { wantedBetween } from './wanted.mjs';

@@ -2,6 +2,7 @@ import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { installCallerClock } from './caller-clock.mjs';
 import { FIRST_RECORD } from './stories.mjs';
 
+// This affects the whole process, so no test may import this module.
 const advanceCallers = installCallerClock();
 
 const START = Date.UTC(2027, 0, 4);

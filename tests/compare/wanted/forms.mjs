@@ -1,4 +1,4 @@
-import { canonical } from '../play.mjs';
+import { canonical } from '../canonical.mjs';
 import { FIRST_RECORD } from '../stories.mjs';
 
 const LISTS = ['conflicts', 'problems'];

@@ -7,7 +7,7 @@ import type { Link } from './link/link.js';
 import type { Core } from './watch-handler.js';
 
 /** A peer that has pulled within this time, in milliseconds, is connected. */
-const ASKED_MS = 60_000;
+export const ASKED_MS = 60_000;
 /** A sync is stalled once nothing has arrived for this long while the peer was connected. The slowest link pauses for 33 s. */
 const STALLED_MS = 60_000;
 /** The longest time between two signs of life that counts as contact. It exceeds the longest backoff. */

@@ -4,12 +4,11 @@ import { isUnreachable } from '../../base/retry/failures.js';
 import { VersionVector } from '../core/model/version-vector.js';
 import type { UnsentCount } from '../core/replica/unsent-writes.js';
 import type { KvOperation } from '../machine/kv.js';
+import { ASKED_MS } from './backlogs.js';
 import type { Link } from './link/link.js';
 import { awaitedLinks, unsentOf } from './observation.js';
 import type { Core } from './watch-handler.js';
 
-/** A peer that pulled within this time, in milliseconds, still asks for writes. */
-const ASKED_MS = 60_000;
 /** Writes count as stuck once no peer has made progress for this long, in milliseconds. It is below the period of `sample`. */
 const STUCK_MS = 8_000;
 /** An upload that advances is behind once a write has waited for this long. That exceeds any round trip. */

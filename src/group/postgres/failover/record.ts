@@ -55,7 +55,7 @@ export interface PrimaryRecord {
   readonly switchTo?: number | undefined;
   /** True while automatic failover and automatic rebuilds are suspended. */
   readonly isPaused?: boolean | undefined;
-  /** No primary has assigned a transaction id that is `SKIPPED_XIDS` or more beyond this one. */
+  /** Every transaction ID that a primary has assigned is below this one plus `SKIPPED_XIDS`. */
   readonly xid?: number | undefined;
   /** By member, the access rules that it last reported. Members of release 0.4.0 or earlier have no entry. */
   readonly access?: Readonly<Record<number, AccessSummary>> | undefined;

@@ -14,6 +14,13 @@ export const LIST_SIZE_MAX = 65_536;
 /** The minimum size at which compression is attempted. */
 export const DEFLATED_BYTES_MIN = 1024;
 
+/** The largest message that is packed, and the largest part of it that is deflated. */
+export const PACKED_FRAME_BYTES_MAX = 64 * 1024;
+export const PACKED_STRUCTURE_BYTES_MAX = 8 * 1024;
+
+/** The history against which frames are packed, for each direction of a link. */
+export const FRAME_HISTORY_BYTES = 4 * 1024;
+
 /** The maximum number of concurrent calls per connection. The server pauses reading until one completes. */
 export const SERVED_CALLS_MAX = 1024;
 

@@ -32,6 +32,9 @@ export const ACCEPTS_DELTAS = 4;
 /** A flag of a call or a reply: the frame ends with a trailer of deltas (deltas.ts). */
 export const HAS_DELTAS = 8;
 
+/** A flag of a call: the caller asks for packed frames (frame-history.ts). */
+export const ASKS_FOR_PACKED = 16;
+
 /** The errors that a TApplicationException can report. */
 export const ExceptionType = {
   unknownMethod: 1,
@@ -46,7 +49,7 @@ const NAME_BYTES_MAX = 256;
 /** The beginning of every message: its type, the method, and the sequence id that pairs a reply with its call. */
 export class MessageHeader {
   type = 0;
-  /** Any of `REPORTS_PROGRESS`, `IS_QUICK`, `ACCEPTS_DELTAS` and `HAS_DELTAS`. */
+  /** Any of `REPORTS_PROGRESS`, `IS_QUICK`, `ACCEPTS_DELTAS`, `HAS_DELTAS` and `ASKS_FOR_PACKED`. */
   flags = 0;
   sequenceId = 0;
   #nameAt = 0;
@@ -265,6 +268,8 @@ export class BinaryWriter {
   asksForDeflate = true;
   /** Collects the tables for the trailer of the current message; null if the message must have none. */
   tables: OriginTable[] | null = null;
+  /** Collects the offset and length of each text and binary of the current message that may be users' data. */
+  content: number[] | null = null;
   readonly #frameBytesMax: number;
   #bytes = Buffer.allocUnsafeSlow(CAPACITY_MIN);
   #at = 0;
@@ -299,6 +304,18 @@ export class BinaryWriter {
     const length = this.#at - this.#frameStart - 4;
     if (length > this.#frameBytesMax) throw this.#tooLarge();
     this.#putI32(this.#frameStart, length);
+  }
+
+  /** The last message, for immediate use. */
+  get message(): Buffer {
+    return this.#bytes.subarray(this.#frameStart + 4, this.#at);
+  }
+
+  /** Replaces the last message, which has ended, by a shorter form. */
+  replace(message: Uint8Array): void {
+    this.#at = this.#frameStart + 4;
+    this.raw(message);
+    this.end();
   }
 
   /** Removes the last message, after encoding or ending it threw. */
@@ -360,19 +377,23 @@ export class BinaryWriter {
     this.i32(size);
   }
 
-  /** `bytes` is the length of the text in UTF-8. */
-  text(text: string, bytes = lengthOf(text)): void {
+  /** `bytes` is the length of the text in UTF-8. The name of a replica, client or cluster is not `content`. */
+  text(text: string, bytes = lengthOf(text), isContent = true): void {
     if (bytes < 0) throw malformed('a lone surrogate cannot be encoded as UTF-8');
     this.i32(bytes);
     this.#reserve(bytes);
+    if (isContent) this.content?.push(this.#at - this.#frameStart - 4, bytes);
     if (bytes !== text.length) this.#bytes.write(text, this.#at, bytes, 'utf8');
     else if (bytes > SHORT_BYTES) this.#bytes.write(text, this.#at, bytes, 'latin1');
     else for (let i = 0; i < bytes; i++) this.#bytes[this.#at + i] = text.charCodeAt(i);
     this.#at += bytes;
   }
 
-  bytes(value: Uint8Array): void {
+  /** The bytes before `contentAt` are not `content`. */
+  bytes(value: Uint8Array, contentAt = 0): void {
     this.i32(value.length);
+    if (contentAt < value.length)
+      this.content?.push(this.#at - this.#frameStart - 4 + contentAt, value.length - contentAt);
     this.raw(value);
   }
 

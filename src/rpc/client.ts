@@ -10,6 +10,7 @@ import type { KvOperation } from '../kv/machine/kv.js';
 import { type CompressReplies, compressesFor } from '../net/compression.js';
 import { type DialOptions, dial } from '../net/dial.js';
 import { FieldError, malformed } from '../net/field-error.js';
+import { FrameHistory } from '../net/frame-history.js';
 import { AdaptiveTimeout, FrameSplitter, Outbound } from '../net/frames.js';
 import {
   BATCH_BYTES_MAX,
@@ -24,7 +25,17 @@ import {
   UNSENT_REQUESTS_BYTES_MAX,
 } from '../net/limits.js';
 import type { SecureDialer } from '../net/secure-dialer.js';
-import { BinaryReader, BinaryWriter, HAS_DELTAS, MessageHeader, MessageType, REPORTS_PROGRESS } from '../net/thrift.js';
+import {
+  ASKS_FOR_PACKED,
+  BinaryReader,
+  BinaryWriter,
+  HAS_DELTAS,
+  MessageHeader,
+  MessageType,
+  REPORTS_PROGRESS,
+} from '../net/thrift.js';
+import type { TrafficMeter } from '../net/traffic-meter.js';
+import type { Codec } from './codec.js';
 import { Deltas } from './deltas.js';
 import { applicationException } from './failure-codec.js';
 import { type Method, methodOf, type ServedCallName } from './services.js';
@@ -48,6 +59,7 @@ export interface ReplicaConnectionOptions {
   readonly stallMsMax?: number;
   /** When to compress the batches of a push or a bundle. */
   readonly compressImports?: CompressReplies;
+  readonly meter?: TrafficMeter | undefined;
 }
 
 /**
@@ -64,6 +76,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   readonly #callsInFlightMax: number;
   readonly #stallMsMax: number;
   readonly #compressImports: CompressReplies | undefined;
+  readonly #meter: TrafficMeter | undefined;
   readonly #header = new MessageHeader();
   readonly #pending: PendingCalls;
   #socket: ClientSocket | null = null;
@@ -94,6 +107,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     this.#callsInFlightMax = callsInFlightMax ?? CALLS_IN_FLIGHT_MAX;
     this.#stallMsMax = stallMsMax ?? STALL_MS_MAX;
     this.#compressImports = options.compressImports;
+    this.#meter = options.meter;
     this.#timeout = new AdaptiveTimeout(performance.now(), this.#stallMsMax);
     this.#pending = new PendingCalls(
       (call) => this.#timeout.deadlineOf(call, this.#large.bytes, this.#reportsProgress),
@@ -153,7 +167,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     writer.asksForDeflate = !socket.isNear || method.name !== 'pull' || continuesTransfer(request as PullRequest);
     try {
       writer.begin(outbound.isQuick ? method.quickCallHead : method.callHead, sequenceId);
-      if (method.usesDeltas) socket.deltas.write(writer, method.arguments, request);
+      if (method.usesDeltas) socket.writeOfLink(method.arguments, request);
       else {
         method.arguments.write(writer, request);
         writer.end();
@@ -176,10 +190,16 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   }
 
   #connect(): ClientSocket {
+    let countTraffic: (() => void) | undefined;
     const events: ClientSocketEvents = {
       onReached: () => this.#timeout.connected(performance.now()),
-      onConnected: () => this.#timeout.connected(performance.now()),
+      onConnected: (connected) => {
+        countTraffic = this.#meter?.watch(connected);
+        this.#timeout.connected(performance.now());
+      },
+      onClosing: () => countTraffic?.(),
       onBytes: (bytes, isPartial) => {
+        countTraffic?.();
         this.traffic.received += bytes;
         this.#timeout.received(performance.now(), bytes, isPartial);
       },
@@ -222,6 +242,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     let call: PendingCall | undefined;
     let outcome: Outcome<unknown>;
     try {
+      this.#socket?.unpack(reader);
       header.read(reader);
       // Later deltas build on these, even if the call has timed out.
       if ((header.flags & HAS_DELTAS) !== 0) this.#socket?.deltas.read(reader);
@@ -342,7 +363,8 @@ const READ_BUFFER_BYTES = 64 * 1024;
 interface ClientSocketEvents {
   /** Reports that TCP has connected. A handshake may follow before `onConnected`. */
   onReached(): void;
-  onConnected(): void;
+  onConnected(socket: Socket): void;
+  onClosing(): void;
   /**
    * Reports the arrival of bytes, after `onFrame` was called. `isPartial` is true if they end in the middle of a frame.
    */
@@ -361,6 +383,9 @@ class ClientSocket {
   readonly #reader = new BinaryReader();
   readonly outbound: Outbound;
   readonly deltas = new Deltas('client');
+  readonly #frameBytesMax: number;
+  /** Null until the server has sent a packed frame, and so has shown that it reads them. */
+  #history: { readonly sent: FrameHistory; readonly received: FrameHistory } | null = null;
   /** True once a reply has come as quickly as on a local network. */
   isNear = false;
   readonly #cancelDial: () => void;
@@ -378,6 +403,7 @@ class ClientSocket {
   ) {
     this.#address = address;
     this.#events = events;
+    this.#frameBytesMax = frameBytesMax;
     this.#splitter = new FrameSplitter(frameBytesMax);
     this.outbound = new Outbound(null, new BinaryWriter(frameBytesMax));
     this.#cancelDial = dial(
@@ -409,8 +435,25 @@ class ClientSocket {
     });
     socket.on('end', () => this.#lose(this.#lost(undefined)));
     socket.on('close', () => this.#lose(this.#lost(cause)));
-    this.#events.onConnected();
+    this.#events.onConnected(socket);
     this.outbound.connected(socket);
+  }
+
+  /** Completes a call that replicas repeat on a link. Unless the link is near, the call and its reply are packed. */
+  writeOfLink(codec: Codec<unknown>, request: unknown): void {
+    const { writer } = this.outbound;
+    const write = (): void => this.deltas.write(writer, codec, request);
+    if (this.isNear) return write();
+    writer.flag(ASKS_FOR_PACKED);
+    if (this.#history === null) write();
+    else this.#history.sent.pack(writer, write);
+  }
+
+  /** Points the reader at the message of its frame, if that is packed. */
+  unpack(reader: BinaryReader): void {
+    if (!FrameHistory.isPacked(reader)) return;
+    this.#history ??= { sent: new FrameHistory(), received: new FrameHistory() };
+    this.#history.received.unpack(reader, this.#frameBytesMax);
   }
 
   noteQuickReply(): void {
@@ -442,6 +485,7 @@ class ClientSocket {
   destroy(): void {
     this.#over = true;
     this.#cancelDial();
+    this.#events.onClosing();
     this.#socket?.destroy();
   }
 

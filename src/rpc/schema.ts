@@ -52,7 +52,7 @@ function textOf({ bytesMin, bytesMax, code, controlCharacters }: TextRules): Cod
       if (length < 0) throw new FieldError(code, 'contains a lone surrogate, which cannot be encoded as UTF-8');
       checkLength(length);
       checkCharacters(text);
-      writer.text(text, length);
+      writer.text(text, length, code !== 'ERR_INVALID_ID');
     },
   };
 }

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { BaristaError, isError, toBaristaError } from '../base/errors.js';
+import { type Origin, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import type { Log } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, type Outcome } from '../base/outcome.js';
@@ -10,6 +11,7 @@ import type { KvOperation } from '../kv/machine/kv.js';
 import { type CompressReplies, compressesFor } from '../net/compression.js';
 import type { ConnectionTable, TableEntry } from '../net/connection-table.js';
 import { FieldError, malformed } from '../net/field-error.js';
+import { FrameHistory } from '../net/frame-history.js';
 import { FrameSplitter, Outbound, StallTimer, UnframedError } from '../net/frames.js';
 import {
   BATCH_BYTES_MAX,
@@ -22,6 +24,7 @@ import {
 } from '../net/limits.js';
 import {
   ACCEPTS_DELTAS,
+  ASKS_FOR_PACKED,
   BinaryReader,
   BinaryWriter,
   FLAGS_AT,
@@ -32,6 +35,7 @@ import {
   messageHead,
   REPORTS_PROGRESS,
 } from '../net/thrift.js';
+import type { TrafficMeter } from '../net/traffic-meter.js';
 import type { Turns } from '../net/turns.js';
 import { type ConfirmDrop, NO_HUB } from './confirm-drop.js';
 import { Deltas } from './deltas.js';
@@ -66,6 +70,8 @@ interface ConnectionSettings {
   readonly stallMsMax: number;
   readonly waitMsMax: number;
   readonly compressReplies: CompressReplies;
+  /** See `ListenOptions`. */
+  readonly meterOf?: ((peer: ReplicaId) => TrafficMeter | undefined) | undefined;
   readonly log: Log;
   /** A throttled log for rejected clients, which may retry every second. */
   readonly refusals: Log;
@@ -91,6 +97,12 @@ export class ServerConnection implements Replier, TableEntry {
   #rowsOpen = 0;
   readonly #deltas = new Deltas('server');
   #acceptsDeltas = false;
+  /** Null until the client has asked for packed frames. */
+  #history: { readonly sent: FrameHistory; readonly received: FrameHistory } | null = null;
+  /** True if the last call of a link asked for them. */
+  #packs = false;
+  /** Counts the connection's traffic; undefined unless the client is a linked replica. */
+  #countTraffic: (() => void) | undefined;
   /** The size of the large replies sent since the connection last asked for a turn. */
   #repliedBytes = 0;
   #working = false;
@@ -146,12 +158,14 @@ export class ServerConnection implements Replier, TableEntry {
       },
     });
     socket.on('data', (chunk: Buffer) => {
+      this.#countTraffic?.();
       if (this.#ended) return;
       if (this.#awaitsTurn) return this.#enqueue(chunk);
       this.#splitter.push(chunk);
       this.#arrivedAt = null;
       this.#work();
     });
+    socket.on('end', () => this.#countTraffic?.());
     socket.on('drain', () => this.#work());
     // A reset by the client affects only this connection; 'close' follows.
     socket.on('error', () => undefined);
@@ -194,6 +208,13 @@ export class ServerConnection implements Replier, TableEntry {
     this.#workSoon();
   }
 
+  calledBy(from: Origin): void {
+    const { principal } = this;
+    const peer = replicaIdOf(from);
+    if (principal.kind === 'anybody' || (principal.kind === 'replica' && principal.id === peer))
+      this.#countTraffic ??= this.#settings.meterOf?.(peer)?.watch(this.#socket);
+  }
+
   reportBug(message: string, thrown: unknown): void {
     const fields = thrown === undefined ? {} : { error: isError(thrown) ? (thrown.stack ?? '') : String(thrown) };
     this.#settings.log.warn({ ...fields, code: toBaristaError(thrown).code }, message);
@@ -205,11 +226,9 @@ export class ServerConnection implements Replier, TableEntry {
     writer.deflates = this.#compresses && call.inflates;
     try {
       writer.begin(this.#reportsProgress ? form.progressReplyHead : form.replyHead, call.sequenceId);
-      if (form.usesDeltas && this.#sendsDeltas()) this.#deltas.write(writer, form.result, outcome);
-      else {
-        form.result.write(writer, outcome);
-        writer.end();
-      }
+      if (form.usesDeltas && this.#packs && this.#history !== null)
+        this.#history.sent.pack(writer, () => this.#writeResult(form, outcome));
+      else this.#writeResult(form, outcome);
       return null;
     } catch (thrown) {
       writer.abandon();
@@ -218,6 +237,13 @@ export class ServerConnection implements Replier, TableEntry {
       if (error.code === 'ERR_INTERNAL') this.reportBug('cannot encode a reply', error);
       return error;
     }
+  }
+
+  #writeResult<Reply>(form: ReplyForm<Reply>, outcome: Outcome<Reply>): void {
+    const { writer } = this.#outbound;
+    if (form.usesDeltas && this.#sendsDeltas()) return this.#deltas.write(writer, form.result, outcome);
+    form.result.write(writer, outcome);
+    writer.end();
   }
 
   /** Under memory pressure, no further connection starts using deltas. */
@@ -319,7 +345,8 @@ export class ServerConnection implements Replier, TableEntry {
 
   #countHeld(): void {
     const frameBytes = this.#splitter.heldBytes + this.#backlog.bytes + this.#outbound.unsentBytes;
-    this.#settings.table.holds(this, frameBytes + this.#deltas.heldBytes);
+    const historyBytes = this.#history === null ? 0 : this.#history.sent.heldBytes + this.#history.received.heldBytes;
+    this.#settings.table.holds(this, frameBytes + this.#deltas.heldBytes + historyBytes);
   }
 
   #isBlocked(): boolean {
@@ -364,10 +391,12 @@ export class ServerConnection implements Replier, TableEntry {
   #serve(): void {
     const reader = this.#reader;
     const header = this.#header;
+    if (this.#history !== null && FrameHistory.isPacked(reader))
+      this.#history.received.unpack(reader, this.#settings.frameBytesMax);
     header.read(reader);
     this.#reportsProgress = (header.flags & REPORTS_PROGRESS) !== 0;
     if ((header.flags & IS_QUICK) !== 0) this.#outbound.speedUp();
-    this.#acceptsDeltas ||= (header.flags & ACCEPTS_DELTAS) !== 0;
+    if ((header.flags & ACCEPTS_DELTAS) !== 0) this.#noteLinkCall(header.flags);
     // Later deltas build on these, even if the call is refused.
     if ((header.flags & HAS_DELTAS) !== 0) this.#deltas.read(reader);
     if (header.type === MessageType.oneway) {
@@ -392,6 +421,14 @@ export class ServerConnection implements Replier, TableEntry {
     const hint = name.includes(':') ? '' : ': name its service with TMultiplexedProtocol, such as "KeyValue"';
     const error = new BaristaError('ERR_UNKNOWN_METHOD', `unknown method "${name}"${hint}`);
     this.#writeException(header.methodIn(reader), header.sequenceId, error);
+  }
+
+  /** Records how a replica wants its replies. Under memory pressure, no further connection starts packing them. */
+  #noteLinkCall(flags: number): void {
+    this.#acceptsDeltas = true;
+    this.#packs = (flags & ASKS_FOR_PACKED) !== 0 && this.#compresses;
+    if (this.#packs && !this.#settings.table.isHalfFull)
+      this.#history ??= { sent: new FrameHistory(), received: new FrameHistory() };
   }
 
   /** Reads the header of the rejected frame. False if it has no valid one. */
@@ -505,6 +542,8 @@ export interface Replier {
   /** The error for a call that was queued too long; null if it is to be served. */
   readonly overload: BaristaError | null;
   reply<Reply>(form: ReplyForm<Reply>, call: ServedCall, outcome: Outcome<Reply>): void;
+  /** Reports the replica that a call of a link names as its sender. */
+  calledBy(from: Origin): void;
   /** Reports that the service broke its contract. */
   reportBug(message: string, thrown: unknown): void;
 }
@@ -571,6 +610,8 @@ function served(method: Method<unknown, unknown>, answer: Answer, metrics: Metri
         metrics?.completed(method.name, refused, since);
         return;
       }
+      const from = method.usesDeltas ? (request as { readonly from?: Origin }).from : undefined;
+      if (from !== undefined) replier.calledBy(from);
       const call = { sequenceId, inflates: reader.senderInflates, rows };
       let answered = false;
       const done = (outcome: Outcome<unknown>): void => {

@@ -1,5 +1,6 @@
 import { createServer, type Server } from 'node:net';
 import type { Address } from '../base/address.js';
+import type { ReplicaId } from '../base/ids.js';
 import { type Log, SILENT_LOG } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, succeed } from '../base/outcome.js';
@@ -22,6 +23,7 @@ import { startError } from '../net/listen.js';
 import { type Admitted, type Arrival, SecureListener } from '../net/secure-listener.js';
 import { throttledLog } from '../net/throttled-log.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
+import type { TrafficMeter } from '../net/traffic-meter.js';
 import { Turns } from '../net/turns.js';
 import type { ConfirmDrop } from './confirm-drop.js';
 import type { AnswerFleet } from './fleet.js';
@@ -56,6 +58,8 @@ export interface ListenOptions {
   readonly heldBytesMax?: number;
   /** By default replies are compressed, except over loopback. */
   readonly compressReplies?: CompressReplies;
+  /** Returns the meter for the connections of a peer; undefined if that is not linked. */
+  readonly meterOf?: (peer: ReplicaId) => TrafficMeter | undefined;
   readonly log?: Log;
   readonly metrics?: Metrics | undefined;
 }
@@ -101,6 +105,7 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
     stallMsMax: options.stallMsMax ?? STALL_MS_MAX,
     waitMsMax: options.waitMsMax ?? WAIT_MS_MAX,
     compressReplies: options.compressReplies ?? 'unless-loopback',
+    meterOf: options.meterOf,
     log,
     refusals: throttledLog(log),
   };

@@ -64,7 +64,7 @@ const packedStarts: Codec<readonly Start[]> = {
       throw thrown instanceof RangeError ? malformed(`invalid starts: ${thrown.message}`) : thrown;
     }
   },
-  write: (writer, starts) => writer.bytes(encodeStarts(starts)),
+  write: (writer, starts) => writer.bytes(encodeStarts(starts), Number.POSITIVE_INFINITY),
 };
 
 const originStarts = recordOf<OriginStarts>('OriginStarts', {

@@ -51,7 +51,13 @@ export function packWrites(writes: readonly Write<KvOperation>[]): Buffer {
   return PACKER.take();
 }
 
+/** The offset of the first key in the last result of `packWrites`. Only names and times precede it. */
+export function firstKeyAt(): number {
+  return PACKER.firstKeyAt;
+}
+
 class PackedWriter {
+  firstKeyAt = 0;
   #bytes = Buffer.allocUnsafeSlow(CAPACITY_MIN);
   #at = 0;
   readonly #origins = new Map<Origin, number>();
@@ -71,6 +77,7 @@ class PackedWriter {
     this.#acceptTime = 0;
     this.#keyLength = 0;
     this.#contentBytes = 0;
+    this.firstKeyAt = Number.POSITIVE_INFINITY;
     this.#number(PACKED_FORMAT);
     this.#number(count);
   }
@@ -89,6 +96,7 @@ class PackedWriter {
       this.#difference(checkTime(clientTime, 0) - (this.#clientTimes[index] as number));
       this.#clientTimes[index] = clientTime;
       field = 'key';
+      if (this.#keyLength === 0) this.firstKeyAt = this.#at;
       this.#writeKey(key);
       field = 'operation';
       this.#operation(operation);

@@ -17,7 +17,7 @@ import {
   withPackedSummaries,
 } from './packed-knowledge.js';
 import { readPackedWrites } from './packed-reader.js';
-import { packWrites } from './packed-writer.js';
+import { firstKeyAt, packWrites } from './packed-writer.js';
 
 type Compression = 'none' | 'deflate';
 
@@ -36,9 +36,16 @@ const bytesInPlace: Codec<Buffer> = {
 
 const knowledgeInPlace: Codec<Uint8Array> = bytesInPlace;
 
+/** The bytes of the writes, and the offset from which they may have keys and values. */
+const writesInPlace: Codec<readonly [bytes: Buffer, contentAt: number]> = {
+  ...bytesInPlace,
+  read: (reader) => [bytesInPlace.read(reader), 0],
+  write: (writer, [bytes, contentAt]) => writer.bytes(bytes, contentAt),
+};
+
 interface Packed {
   readonly compression: Compression;
-  readonly bytes: Buffer;
+  readonly bytes: readonly [bytes: Buffer, contentAt: number];
   readonly known: Uint8Array | null;
   readonly summaries: Uint8Array | null;
   readonly trails: Uint8Array | null;
@@ -48,7 +55,7 @@ interface Packed {
 
 const packed: Codec<Packed> = structOf<Packed>('PackedWrites')
   .required(1, 'compression', compression, (packed) => packed.compression)
-  .required(2, 'bytes', bytesInPlace, (packed) => packed.bytes)
+  .required(2, 'bytes', writesInPlace, (packed) => packed.bytes)
   .optional(3, 'known', knowledgeInPlace, (packed) => packed.known)
   .optional(4, 'summaries', knowledgeInPlace, (packed) => packed.summaries)
   .optional(5, 'trails', knowledgeInPlace, (packed) => packed.trails)
@@ -69,7 +76,7 @@ export const packedWrites: Codec<readonly Write<KvOperation>[]> = {
   wireType: packed.wireType,
   read: (reader) => {
     const { compression, bytes, known, summaries, trails, dates, spared } = packed.read(reader);
-    const plain = readPackedWrites(compression === 'deflate' ? inflated(bytes) : bytes);
+    const plain = readPackedWrites(compression === 'deflate' ? inflated(bytes[0]) : bytes[0]);
     const dated = dates === null ? plain : withPackedDates(plain, dates);
     const writes = spared === null ? dated : withPackedSpared(dated, spared);
     if (known !== null) addPackedKnowledge(writes, known);
@@ -80,12 +87,11 @@ export const packedWrites: Codec<readonly Write<KvOperation>[]> = {
     const known = packKnowledge(writes);
     const bytes = packWrites(known === null ? writes : writes.map(asSent));
     const fewer = writer.deflates ? deflated(bytes) : null;
-    const packing =
-      fewer === null ? ({ compression: 'none', bytes } as const) : ({ compression: 'deflate', bytes: fewer } as const);
     const summaries = packSummaries(writes);
     const trails = summaries && packExtensions(writes);
     packed.write(writer, {
-      ...packing,
+      compression: fewer === null ? 'none' : 'deflate',
+      bytes: fewer === null ? [bytes, firstKeyAt()] : [fewer, 0],
       known,
       summaries,
       trails,

@@ -1,0 +1,55 @@
+import type { Socket } from 'node:net';
+import type { Traffic } from '../base/traffic.js';
+
+/** The payload of a full TCP segment on Ethernet, and the size of its TCP and IPv4 headers. */
+const SEGMENT_BYTES = 1_448;
+const HEADER_BYTES = 52;
+/** The packets that open and close a connection, in each direction. */
+const CONNECTION_BYTES = 3 * HEADER_BYTES;
+
+/** A TCP handle of Node.js, or the handle of a TLS socket, which wraps one. */
+interface Handle {
+  readonly bytesRead?: number;
+  readonly bytesWritten?: number;
+  readonly _parent?: Handle;
+}
+
+/**
+ * Sums what the connections with one peer cost on a metered link. It counts their TCP payload, TLS included. It estimates
+ * the headers, which only the kernel sees: one for each segment, and an acknowledgement for every other segment.
+ */
+export class TrafficMeter {
+  #sent = 0;
+  #received = 0;
+  readonly #open = new Set<() => void>();
+
+  get traffic(): Traffic {
+    for (const count of this.#open) count();
+    return { sentBytes: Math.round(this.#sent), receivedBytes: Math.round(this.#received) };
+  }
+
+  /** Counts a connected socket from its beginning. The owner calls the result whenever data has arrived, and before it closes. */
+  watch(socket: Socket): () => void {
+    let [sent, received] = [0, 0];
+    const count = (): void => {
+      const own = (socket as { readonly _handle?: Handle | null })._handle;
+      // A TLS socket counts only plain text.
+      const { bytesWritten = 0, bytesRead = 0 } = own?._parent ?? own ?? {};
+      this.#add(Math.max(bytesWritten - sent, 0), Math.max(bytesRead - received, 0));
+      sent = Math.max(sent, bytesWritten);
+      received = Math.max(received, bytesRead);
+    };
+    this.#sent += CONNECTION_BYTES;
+    this.#received += CONNECTION_BYTES;
+    this.#open.add(count);
+    socket.once('close', () => this.#open.delete(count));
+    count();
+    return count;
+  }
+
+  #add(sent: number, received: number): void {
+    const [out, back] = [Math.ceil(sent / SEGMENT_BYTES), Math.ceil(received / SEGMENT_BYTES)];
+    this.#sent += sent + HEADER_BYTES * (out + back / 2);
+    this.#received += received + HEADER_BYTES * (back + out / 2);
+  }
+}

@@ -1,0 +1,223 @@
+import { BaseDelay } from './base-delay.js';
+
+/*
+ * The flow control of all bulk transfers. As in LEDBAT (RFC 6817), the data in flight follows the queueing delay, which is
+ * the round trip beyond the shortest one. The window is the measured rate times the wanted round trip, so it shrinks within
+ * a round trip when the queue grows. docs/internals/protocol/flow-control.md has the reasons.
+ */
+
+/** The queueing delay that a transfer aims at, in milliseconds, and the most that any option allows. */
+const TARGET_MS = 50;
+const TARGET_MS_MAX = 30_000;
+/** The time for which a piece should occupy the link. */
+const PIECE_MS = 40;
+/** About one packet. Smaller pieces would consist largely of headers. */
+const PIECE_BYTES_MIN = 1_400;
+/** The factor by which the window grows in each round trip without a queue: at first, and at most. */
+const GAIN_MIN = 1.2;
+const GAIN_MAX = 3;
+/** The fewest arrivals by which the link is judged, so that one late piece changes nothing. */
+const SAMPLES_MIN = 3;
+/** The part of a round trip over which the pieces of a window are sent. */
+const SPREAD = 0.75;
+/** Pieces that would be sent within this time of each other are sent together. */
+const GAP_MS_MIN = 4;
+
+export interface FlowOptions {
+  /** The most pieces in flight. */
+  readonly piecesMax: number;
+  readonly pieceBytesMax: number;
+  readonly pieceBytesMin?: number;
+  /** The queueing delay to aim at, in milliseconds. */
+  readonly targetMs?: number;
+  /** Raises that delay to this many round trips. With one piece in flight, n of them use n / (n + 1) of the link. */
+  readonly targetRoundTrips?: number;
+}
+
+/** A message in flight: a batch, a page or a chunk. */
+export interface Piece {
+  readonly sentAt: number;
+  /** The size that was sent or requested. */
+  readonly bytes: number;
+}
+
+interface Sample {
+  readonly at: number;
+  readonly tookMs: number;
+  /** The bytes that arrived while the piece was in flight, with its own. */
+  readonly flight: number;
+  readonly bytes: number;
+  readonly askedBytes: number;
+  /** True if it arrived in a burst with its predecessor. A slow link would have kept them apart. */
+  readonly isBunched: boolean;
+}
+
+/** Decides the size and the time of the pieces in one direction of a link. Times are milliseconds on the caller's clock. */
+export class Flow {
+  readonly #options: Required<FlowOptions>;
+  #base = new BaseDelay();
+  #window: number;
+  /** The pieces in flight, each with the value of `#delivered` when it was sent. */
+  readonly #flight = new Map<Piece, number>();
+  #delivered = 0;
+  /** The arrivals of the last round trip. */
+  #samples: Sample[] = [];
+  /** The ratio of the pieces' real size to the requested one. */
+  #fill = 1;
+  #gain = GAIN_MAX;
+  #gainedAt = 0;
+  #isGrowing = true;
+  /** True from the time at which the base delay is due for a measurement until a small piece has had the link alone. */
+  #isProbing = true;
+  /** The window with which a lost connection continues if the next one has the same round trip. */
+  #former = { window: 0, baseMs: 0 };
+  #last: Piece = { sentAt: 0, bytes: 0 };
+
+  constructor(options: FlowOptions) {
+    const pieceBytesMin = Math.min(options.pieceBytesMin ?? PIECE_BYTES_MIN, options.pieceBytesMax);
+    this.#options = { targetMs: TARGET_MS, targetRoundTrips: 0, ...options, pieceBytesMin };
+    this.#window = this.#windowMin;
+  }
+
+  /** The size that the next piece should have. */
+  get pieceBytes(): number {
+    return this.#isProbing ? this.#options.pieceBytesMin : this.#plannedBytes;
+  }
+
+  /** The bytes that should be in flight. */
+  get windowBytes(): number {
+    return this.#isProbing ? this.#options.pieceBytesMin : Math.round(this.#window);
+  }
+
+  /** The highest rate of the last round trip, in bytes per millisecond; 0 before the first full piece. */
+  get bytesPerMs(): number {
+    return Math.max(0, ...this.#samples.map(({ flight, tookMs }) => flight / tookMs));
+  }
+
+  /** The round trip of the last full piece; 0 before the first. */
+  get roundTripMs(): number {
+    return this.#samples.at(-1)?.tookMs ?? 0;
+  }
+
+  /** True until the transfer has filled the link, or the largest window. */
+  get isGrowing(): boolean {
+    return this.#isGrowing;
+  }
+
+  /** How long the next piece must wait: 0 if it may be sent now, and infinite if another must arrive first. */
+  waitMs(now: number): number {
+    const { size } = this.#flight;
+    if (size === 0) return 0;
+    if (this.#isProbing || size >= this.#options.piecesMax) return Number.POSITIVE_INFINITY;
+    let bytes = this.#plannedBytes / 2;
+    for (const piece of this.#flight.keys()) bytes += piece.bytes;
+    if (size > 1 && bytes * this.#fill > this.#window) return Number.POSITIVE_INFINITY;
+    // A burst would fill the queue, and TLS would deliver its pieces only together. So they are spread out.
+    const gapMs = Math.min((this.#last.bytes * this.#fill) / this.#window, 1 / 2) * SPREAD * this.roundTripMs;
+    const leftMs = Math.min(this.#last.sentAt - now, 0) + gapMs;
+    return leftMs < GAP_MS_MIN ? 0 : Math.ceil(leftMs);
+  }
+
+  /** Records that a piece of this size was sent or requested. It must be passed to `arrived` or `dropped` later. */
+  sent(now: number, bytes = this.pieceBytes): Piece {
+    const piece = { sentAt: now, bytes };
+    if (this.#isProbing && this.#flight.size === 0) {
+      this.#isProbing = false;
+      this.#base.beginPeriod(now);
+    }
+    this.#flight.set(piece, this.#delivered);
+    this.#last = piece;
+    return piece;
+  }
+
+  /** Records the acknowledgement or the reply. `isFull` is false if the piece was short because the data had ended. */
+  arrived(piece: Piece, now: number, isFull: boolean, bytes = piece.bytes): void {
+    const before = this.#flight.get(piece);
+    if (before === undefined) return;
+    this.#flight.delete(piece);
+    this.#delivered += bytes;
+    // The clock was set back.
+    if (now < piece.sentAt) return;
+    const tookMs = Math.max(now - piece.sentAt, 1);
+    this.#base.measured(tookMs);
+    if (!isFull || bytes === 0) return;
+
+    const flight = this.#delivered - before;
+    const gapMs = now - (this.#samples.at(-1)?.at ?? Number.NEGATIVE_INFINITY);
+    const isBunched = flight > bytes && 2 * gapMs < (tookMs * bytes) / flight;
+    const kept = this.#samples.length - Math.min(SAMPLES_MIN, this.#options.piecesMax) + 1;
+    this.#samples = this.#samples
+      .filter(({ at }, i) => i >= kept || at >= piece.sentAt)
+      .slice(-this.#options.piecesMax);
+    this.#samples.push({ at: now, tookMs, flight, bytes, askedBytes: piece.bytes, isBunched });
+    // The first pieces after a pause have the link to themselves, and do not show what it can carry.
+    this.#adjust(now, 2 * flight < this.#window && tookMs < this.#base.ms + this.#targetMs + PIECE_MS);
+    this.#isProbing ||= this.#base.isDue(now);
+  }
+
+  /** Forgets a piece that was refused, or whose reply is no longer awaited. */
+  dropped(piece: Piece): void {
+    this.#flight.delete(piece);
+  }
+
+  /** Records a lost connection. The next may take another path, and gets less at first, so that something arrives. */
+  broke(): void {
+    this.#flight.clear();
+    this.#samples = [];
+    const { window, baseMs } = this.#former;
+    this.#former = { window: Math.max(this.#window, window) / 2, baseMs: this.#base.ms || baseMs };
+    this.#base = new BaseDelay();
+    this.#window = this.#windowMin;
+    this.#gain = GAIN_MAX;
+    this.#isGrowing = this.#isProbing = true;
+  }
+
+  get #windowMin(): number {
+    return Math.min(2, this.#options.piecesMax) * this.#options.pieceBytesMin;
+  }
+
+  get #targetMs(): number {
+    const { targetMs, targetRoundTrips } = this.#options;
+    return Math.min(Math.max(targetMs, targetRoundTrips * this.#base.ms), TARGET_MS_MAX);
+  }
+
+  /** The number of pieces in a window. It leaves room for more, in case they turn out short. */
+  get #pieces(): number {
+    const { piecesMax } = this.#options;
+    return Math.min(1 + Math.ceil((this.#base.ms + this.#targetMs) / PIECE_MS), Math.ceil(0.75 * piecesMax));
+  }
+
+  get #plannedBytes(): number {
+    const { pieceBytesMin, pieceBytesMax } = this.#options;
+    const pieces = Math.max(Math.min(this.#pieces, Math.floor(this.#window / pieceBytesMin)), 1);
+    return Math.min(Math.round(this.#window / pieces), pieceBytesMax);
+  }
+
+  #adjust(now: number, mayOnlyGrow: boolean): void {
+    const { piecesMax, pieceBytesMax, pieceBytesMin } = this.#options;
+    const samples = this.#samples;
+    const sum = (of: (sample: Sample) => number): number => samples.reduce((total, it) => total + of(it), 0);
+    this.#fill = sum((it) => it.bytes) / sum((it) => it.askedBytes);
+    const rate = this.bytesPerMs;
+    const quickestMs = Math.min(...samples.map((it) => it.tookMs));
+    const wayBytes = rate * (this.#base.ms + this.#targetMs);
+    // A piece is acknowledged only when it is whole, so a full link needs one more in flight than its round trip holds.
+    const spareBytes =
+      piecesMax === 1 ? 0 : Math.max(wayBytes / (this.#pieces - 1), pieceBytesMin) * Math.max(this.#fill, 1);
+    const queuedMs = quickestMs - this.#base.ms - spareBytes / rate;
+    // Bursts come from a peer that is busy or waits for its disk. Less data would not shorten that delay.
+    const isIdle = queuedMs < this.#targetMs / 4 || 2 * sum((it) => Number(it.isBunched)) >= samples.length;
+
+    if (!isIdle) [this.#gain, this.#gainedAt] = [GAIN_MIN, now];
+    else if (now - this.#gainedAt > 3 * quickestMs)
+      [this.#gain, this.#gainedAt] = [Math.min(this.#gain ** 2, GAIN_MAX), now];
+    const wanted = Math.max(wayBytes + spareBytes, isIdle ? this.#gain * rate * quickestMs : 0);
+    const isSameLink = this.#base.ms < 1.5 * this.#former.baseMs;
+    if (isSameLink) this.#window = Math.max(this.#window, this.#former.window);
+    if (isSameLink || !isIdle) this.#former = { window: 0, baseMs: 0 };
+    const windowMax = this.#pieces * pieceBytesMax;
+    const least = mayOnlyGrow || isIdle ? this.#window : this.#windowMin;
+    this.#window = Math.min(Math.max(wanted, least), windowMax);
+    this.#isGrowing = isIdle && this.#gain > GAIN_MIN && this.#window < windowMax;
+  }
+}

@@ -59,6 +59,8 @@ export interface Report {
   /** Its version vector, and the members that it knows. They are omitted from the report in a page. */
   readonly seen?: readonly (readonly [origin: string, time: number])[];
   readonly members?: readonly string[];
+  /** How much later than usual the next report comes if nothing changes; absent: 0. */
+  readonly quietMs?: number | undefined;
   /** The certificate of its connection, in base64. The worker adds it. */
   readonly certificate?: string | undefined;
   /** When the hub had which writes of the site. The worker adds them. */

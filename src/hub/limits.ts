@@ -87,10 +87,19 @@ export const RECHECK_MS = 30_000;
 /** Each side of a connection pings at this interval, and closes the connection after the timeout without a byte. */
 export const PING_MS = 10_000;
 export const SILENCE_MS_MAX = 30_000;
+/** The timeout of a quiet connection between calls. */
+export const QUIET_SILENCE_MS_MAX = 120_000;
+/** How many reports in a row a replica omits if they say nothing new. Proxies close a connection after an idle minute. */
+export const OMITTED_REPORTS_MAX = 4;
+/** How often a worker checks, on behalf of a quiet replica, whether its site has changed. */
+export const QUIET_REVIEW_MS = 10_000;
+/** While a worker refuses a replica, the pause between attempts is this part of the time so far, up to the maximum. */
+export const REFUSED_FRACTION = 1 / 8;
+export const REFUSED_RETRY_MS_MAX = 25 * 60_000;
 
 /** The pace of a site's replica. Tests shorten it. */
 export interface Pace {
-  /** The interval of an idle replica's calls to the hub. */
+  /** The interval of a replica's reports to the hub. */
   readonly reportMs: number;
   /** How long a replica leaves work to the others, and after how long it takes a silent one for absent. */
   readonly takeoverMs: number;

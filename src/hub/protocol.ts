@@ -4,6 +4,7 @@ import { ByteReader, ByteWriter } from '../base/byte-codec.js';
 import { checkId, checkKey, checkValue, hasControlCharacter } from '../base/checks.js';
 import { BaristaError, type ErrorCode, isErrorCode, messageOf } from '../base/errors.js';
 import { ORIGINS_MAX } from '../base/limits.js';
+import type { DeflateHistory } from '../net/deflate-history.js';
 import type { Position, Report, Revocations, Row } from './engine.js';
 import { unwrappedKeyOf } from './held-rows.js';
 import {
@@ -13,6 +14,7 @@ import {
   MESSAGE_ROWS_MAX,
   PAGE_BYTES_MAX,
   PROBLEM_LENGTH_MAX,
+  QUIET_SILENCE_MS_MAX,
   STATE_BYTES_MAX,
 } from './limits.js';
 
@@ -30,6 +32,8 @@ export const SITE_HEADER = 'barista-site';
 export const CERTIFICATE_HEADER = 'barista-certificate';
 /** The request header with the record that has lifted the replica's revocation, in base64. */
 export const LIFT_HEADER = 'barista-lift';
+/** A header of the request and of the response: neither side pings between calls, and both read packed heads. */
+export const QUIET_HEADER = 'barista-quiet';
 
 export type Request =
   /** Asks for the site's position and feeds. A report also counts as a contact. */
@@ -60,6 +64,7 @@ export type Request =
 export interface Peer {
   readonly replica: string;
   readonly seen: NonNullable<Report['seen']>;
+  /** The time since that report, without the time for which it may omit further ones. */
   readonly silentMs: number;
   /** True if it has reported since the caller first did. The caller is then not its replacement. */
   readonly isConcurrent: boolean;
@@ -110,6 +115,10 @@ export interface Replies {
 export interface HubCalls {
   /** Called when a feed has grown, or an idle connection was lost. */
   onWake: () => void;
+  /** True while the worker also calls `onWake` for any other change of the site, so that reports can be omitted. */
+  readonly isQuiet?: boolean;
+  /** Returns a text that changes with the credentials that the next connection would show. */
+  credentials?(): string;
   call<Name extends Request['call']>(
     request: Request & { readonly call: Name },
     rows?: readonly Row[],
@@ -136,6 +145,8 @@ export interface Message<Head> {
 
 const PLAIN = 0;
 const DEFLATED = 1;
+/** A flag beside those: the head precedes the body, deflated against the earlier heads, with its length in 2 bytes. */
+const PACKED = 2;
 const DEFLATE_BYTES_MIN = 512;
 const HAS_VALUE = 1;
 const EXPIRES = 2;
@@ -145,10 +156,19 @@ const IS_MISSED = 8;
 const IS_DROPPED = 16;
 const IS_NOT_DROPPED = 32;
 
-/** Compresses each message separately. WebSocket's own compression would keep 300 kB for each connection. */
-export function encodeMessage(head: Request | Response, rows: readonly Row[] = []): Uint8Array {
+/**
+ * Compresses the rows of each message separately. WebSocket's own compression would keep 300 kB for each connection, and
+ * let the length of one row show the content of another. With `history`, the head is deflated against the earlier ones.
+ */
+export function encodeMessage(
+  head: Request | Response,
+  rows: readonly Row[] = [],
+  history?: DeflateHistory,
+): Uint8Array {
   const writer = new ByteWriter();
-  writer.text(JSON.stringify(head));
+  const text = JSON.stringify(head);
+  const packed = history && packHead(Buffer.from(text), history);
+  if (packed == null) writer.text(text);
   for (const { key, value, stamp, expires, state, isMissed, isDropped } of rows) {
     const drop = isDropped === undefined ? 0 : isDropped ? IS_DROPPED : IS_NOT_DROPPED;
     const extras = (state === undefined ? 0 : HAS_STATE) | (isMissed === true ? IS_MISSED : 0) | drop;
@@ -161,19 +181,40 @@ export function encodeMessage(head: Request | Response, rows: readonly Row[] = [
   }
   const body = writer.take();
   const isShort = body.length < DEFLATE_BYTES_MIN;
-  return Buffer.concat([Buffer.of(isShort ? PLAIN : DEFLATED), isShort ? body : deflateRawSync(body, { level: 1 })]);
+  const encoding = Buffer.of((isShort ? PLAIN : DEFLATED) | (packed == null ? 0 : PACKED));
+  return Buffer.concat([encoding, ...(packed ?? []), isShort ? body : deflateRawSync(body, { level: 1 })]);
+}
+
+function packHead(head: Buffer, history: DeflateHistory): readonly Buffer[] | null {
+  const deflated = history.deflate(head);
+  if (deflated === null) return null;
+  history.remember(head);
+  return [Buffer.of(deflated.length >> 8, deflated.length), deflated];
+}
+
+/** True for the calls that a site repeats almost unchanged. They and their replies are packed. */
+export function isRoutine({ call }: Pick<Request, 'call'>): boolean {
+  return call === 'state' || call === 'commit';
 }
 
 /** Returns a message and its uncompressed size. Throws ERR_PROTOCOL if it is malformed. The head is not validated. */
-export function decodeMessage(bytes: Uint8Array): Message<unknown> & { readonly size: number } {
+export function decodeMessage(
+  bytes: Uint8Array,
+  history?: DeflateHistory,
+): Message<unknown> & { readonly size: number } {
   try {
-    if (bytes[0] !== PLAIN && bytes[0] !== DEFLATED) throw new RangeError('unknown encoding');
-    const rest = bytes.subarray(1);
+    const [encoding = -1, high = 0, low = 0] = bytes;
+    if (encoding < 0 || encoding > (history === undefined ? DEFLATED : DEFLATED | PACKED))
+      throw new RangeError('unknown encoding');
+    const bodyAt = encoding & PACKED ? 3 + 256 * high + low : 1;
+    const packed = encoding & PACKED ? history?.inflate(bytes.subarray(3, bodyAt)) : undefined;
+    if (packed !== undefined) history?.remember(packed);
+    const rest = bytes.subarray(bodyAt);
     const limits = {
-      maxOutputLength: MESSAGE_BYTES_MAX,
+      maxOutputLength: MESSAGE_BYTES_MAX - (packed?.length ?? 0),
       chunkSize: Math.min(4 * bytes.length + 64, MESSAGE_BYTES_MAX),
     };
-    const body = bytes[0] === PLAIN ? rest : inflateRawSync(rest, limits);
+    const body = encoding & DEFLATED ? inflateRawSync(rest, limits) : rest;
     // Buffer decodes short strings faster than the reader, and plain arrays are faster to slice.
     const reader = new ByteReader(new Uint8Array(body.buffer, body.byteOffset, body.length));
     const buffer = Buffer.from(body.buffer, body.byteOffset, body.length);
@@ -182,7 +223,7 @@ export function decodeMessage(bytes: Uint8Array): Message<unknown> & { readonly 
       const end = reader.skipText();
       return buffer.toString('utf8', afterVarint(body, start), end);
     };
-    const head: unknown = JSON.parse(text());
+    const head: unknown = JSON.parse(packed?.toString() ?? text());
     const rows: Row[] = [];
     while (reader.remaining > 0) {
       if (rows.length === MESSAGE_ROWS_MAX) throw new RangeError(`more than ${MESSAGE_ROWS_MAX} rows`);
@@ -195,7 +236,7 @@ export function decodeMessage(bytes: Uint8Array): Message<unknown> & { readonly 
       const isDropped = flags & (IS_DROPPED | IS_NOT_DROPPED) ? (flags & IS_DROPPED) !== 0 : undefined;
       rows.push({ key, value, stamp, expires, state, isMissed: (flags & IS_MISSED) !== 0, isDropped });
     }
-    return { head, rows, size: body.length };
+    return { head, rows, size: body.length + (packed?.length ?? 0) };
   } catch (cause) {
     throw malformed(messageOf(cause), cause);
   }
@@ -292,7 +333,7 @@ function positionOf(position: unknown): Position {
 }
 
 function reportOf(report: unknown): Report {
-  const { replica, backlog, applied, problem, origin, isSending, lagMs, caughtUpWith, seen, members } =
+  const { replica, backlog, applied, problem, origin, isSending, lagMs, caughtUpWith, seen, members, quietMs } =
     fieldsOf(report);
   const isApplied = (pair: unknown): boolean =>
     Array.isArray(pair) && pair.length === 2 && isId(pair[0]) && isCount(pair[1]);
@@ -306,7 +347,13 @@ function reportOf(report: unknown): Report {
   const own = { ...required, origin, isSending: isSending === true, lagMs };
   if (seen === undefined) return own;
   if (isListOf(seen, isVectorEntry) && isListOf(members, isOrigin))
-    return { ...own, seen, members, ...(isId(caughtUpWith) && { caughtUpWith }) };
+    return {
+      ...own,
+      seen,
+      members,
+      ...(isId(caughtUpWith) && { caughtUpWith }),
+      ...(isCount(quietMs) && { quietMs: Math.min(quietMs, QUIET_SILENCE_MS_MAX) }),
+    };
   throw malformed('invalid report');
 }
 

@@ -34,6 +34,8 @@ export interface SiteStatus {
   readonly contact: Date | null;
   /** The last time at which nothing was known to be missing at any replica, or from it. */
   readonly caughtUp: Date | null;
+  /** For how long the site may omit its reports, in milliseconds. Absent unless it has caught up and is idle. */
+  readonly quietMs?: number;
   readonly backlog: number | null;
   /** For each feed, whether the site has applied all of it. */
   readonly feeds: Readonly<Record<string, boolean>>;
@@ -77,8 +79,8 @@ export async function readStatus(
 }
 
 /** True if the site has a problem, or has not caught up since that time. A revoked site is not expected to. */
-export function isBehind({ revoked, problem, caughtUp }: SiteStatus, since: number): boolean {
-  return !revoked && (problem !== null || (caughtUp?.getTime() ?? 0) < since);
+export function isBehind({ revoked, problem, caughtUp, quietMs = 0 }: SiteStatus, since: number): boolean {
+  return !revoked && (problem !== null || (caughtUp?.getTime() ?? 0) + quietMs < since);
 }
 
 function statusOf(
@@ -93,7 +95,8 @@ function statusOf(
   const all = heard.filter(({ report }) => !barred.has(reporterOf(report)));
   const lines = all.filter((line) => !all.some((other) => hasEnded(line, other)));
   const [latest] = lines.toSorted((a, b) => b.contactAt - a.contactAt);
-  const isPresent = ({ contactAt }: Contact): boolean => contactAt + PRESENT_MS >= (latest?.contactAt ?? 0);
+  const isPresent = ({ contactAt, report }: Contact): boolean =>
+    contactAt + (report.quietMs ?? 0) + PRESENT_MS >= (latest?.contactAt ?? 0);
   const isCovered = coverageOf(site);
   // An absent replica matters only if it had writes that have still not arrived.
   const counted = lines.filter((line) => isPresent(line) || !isCovered(line));
@@ -115,11 +118,14 @@ function statusOf(
   const backlogs = lines.map((line) => (isPresent(line) || !isCovered(line) ? line.report.backlog : 0));
   const hasFeed = (feed: string): boolean =>
     (heads.get(feed) ?? 0) === 0 || of(lines).some((status) => status.feeds[feed] === true);
+  const isIdle = feeds.every(hasFeed) && counted.every(({ report }) => report.caughtUpWith !== undefined);
+  const quietMs = isIdle ? Math.max(0, ...counted.map(({ report }) => report.quietMs ?? 0)) : 0;
   return {
     site: name,
     replica: latest?.report.replica ?? null,
     contact: latest === undefined ? null : new Date(latest.contactAt),
     caughtUp: caughtUpAt === 0 ? null : new Date(caughtUpAt),
+    ...(quietMs > 0 && { quietMs }),
     backlog: latest === undefined ? null : Math.max(...backlogs),
     feeds: Object.fromEntries(feeds.map((feed) => [feed, hasFeed(feed)])),
     problem: problems.size === 0 ? null : [...problems].join(' '),

@@ -1,16 +1,13 @@
-import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { ByteReader, ByteWriter } from '../base/byte-codec.js';
+import { DeflateHistory } from './deflate-history.js';
 import { malformed } from './field-error.js';
-import { FRAME_HISTORY_BYTES, PACKED_FRAME_BYTES_MAX, PACKED_STRUCTURE_BYTES_MAX } from './limits.js';
+import { PACKED_FRAME_BYTES_MAX } from './limits.js';
 import type { BinaryReader, BinaryWriter } from './thrift.js';
 
 /** The first byte of a packed frame. A Thrift message begins with 0x80. */
 const PACKED = 1;
 /** The size of that byte and of the length of the deflated structure. */
 const HEAD_BYTES = 3;
-/** The window holds the history and one structure. Small tables are quicker to set up. */
-const DEFLATE = { windowBits: 14, memLevel: 5, chunkSize: 1024 };
-const NOTHING = Buffer.alloc(0);
 
 /**
  * Packs the frames of one direction of a link, in the format that barista.thrift describes under Replication.
@@ -19,17 +16,17 @@ const NOTHING = Buffer.alloc(0);
  * that of the previous ones. Its *content*, such as keys and values, is sent as it is and never enters the history.
  * Otherwise a user who watched the lengths of frames could guess what others had written.
  *
- * Both ends have the same history, because every packed frame is unpacked, in order. There is no zlib stream to keep.
+ * Both ends have the same history, because every packed frame is unpacked, in order.
  */
 export class FrameHistory {
-  #last: Buffer = NOTHING;
+  readonly #history = new DeflateHistory();
 
   static isPacked(reader: BinaryReader): boolean {
     return reader.remaining > 0 && reader.viewAt(reader.position, 1)[0] === PACKED;
   }
 
   get heldBytes(): number {
-    return this.#last.length;
+    return this.#history.heldBytes;
   }
 
   /** Calls `write`, which completes the writer's last message, and packs that message unless it is too large. */
@@ -44,14 +41,14 @@ export class FrameHistory {
     const { message } = writer;
     if (message.length > PACKED_FRAME_BYTES_MAX) return;
     const { structure, content } = split(message, ranges);
-    if (structure.length > PACKED_STRUCTURE_BYTES_MAX) return;
+    const deflated = this.#history.deflate(structure);
+    if (deflated === null) return;
 
-    const deflated = deflateRawSync(structure, this.#options);
     const head = Buffer.from([PACKED, deflated.length >> 8, deflated.length]);
     const packed = Buffer.concat([head, deflated, ...content]);
     if (packed.length >= message.length) return;
     writer.replace(packed);
-    this.#remember(structure);
+    this.#history.remember(structure);
   }
 
   /** Points the reader, which is at a packed frame, at its message. Throws a FieldError if the frame is invalid. */
@@ -61,26 +58,15 @@ export class FrameHistory {
     let structure: Buffer;
     let message: Buffer;
     try {
-      structure = inflateRawSync(deflated, { ...this.#options, maxOutputLength: PACKED_STRUCTURE_BYTES_MAX });
+      structure = this.#history.inflate(deflated);
       message = join(structure, content);
     } catch (thrown) {
       throw malformed(`invalid packed frame: ${(thrown as Error).message}`);
     }
     const bytesMax = Math.min(frameBytesMax, PACKED_FRAME_BYTES_MAX);
     if (message.length > bytesMax) throw malformed(`a packed frame has more than ${bytesMax} bytes`);
-    this.#remember(structure);
+    this.#history.remember(structure);
     reader.reset(message, 0, message.length);
-  }
-
-  get #options(): typeof DEFLATE & { readonly dictionary?: Buffer } {
-    return this.#last.length === 0 ? DEFLATE : { ...DEFLATE, dictionary: this.#last };
-  }
-
-  #remember(structure: Buffer): void {
-    const all = Buffer.concat([this.#last, structure]);
-    // A slice would keep a larger buffer in memory.
-    this.#last = Buffer.allocUnsafeSlow(Math.min(all.length, FRAME_HISTORY_BYTES));
-    all.copy(this.#last, 0, all.length - this.#last.length);
   }
 }
 

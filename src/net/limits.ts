@@ -19,7 +19,7 @@ export const PACKED_FRAME_BYTES_MAX = 64 * 1024;
 export const PACKED_STRUCTURE_BYTES_MAX = 8 * 1024;
 
 /** The history against which frames are packed, for each direction of a link. */
-export const FRAME_HISTORY_BYTES = 4 * 1024;
+export const HISTORY_BYTES = 4 * 1024;
 
 /** The maximum number of concurrent calls per connection. The server pauses reading until one completes. */
 export const SERVED_CALLS_MAX = 1024;

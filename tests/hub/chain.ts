@@ -156,7 +156,7 @@ export class Chain {
     return until('the site is caught up', async () => {
       for (const [{ uplink }, name] of this.#linked) if (name === site) expect(uplink.state.backlog).toBe(0);
       const status = await this.status(site);
-      expect(isBehind(status, since), JSON.stringify(status)).toBe(false);
+      expect(isBehind({ ...status, quietMs: 0 }, since), JSON.stringify(status)).toBe(false);
     });
   }
 

@@ -3,9 +3,11 @@ import type { IncomingMessage } from 'node:http';
 import { checkServerIdentity, type PeerCertificate, TLSSocket } from 'node:tls';
 import type { WebSocket } from 'ws';
 import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
+import { DeflateHistory } from '../../net/deflate-history.js';
 import { DialedWebSocket } from '../../net/dial-websocket.js';
 import { chainOfPeer, firstExpiry, issuersOf } from '../../net/tls/chain.js';
 import { CredentialFiles } from '../../net/tls/credential-files.js';
+import { TrafficMeter } from '../../net/traffic-meter.js';
 import type { Row } from '../engine.js';
 import { keepAlive } from '../heartbeat.js';
 import { LIFT_BYTES_MAX, MESSAGE_BYTES_MAX, SILENCE_MS_MAX } from '../limits.js';
@@ -15,9 +17,11 @@ import {
   encodeMessage,
   errorOf,
   type HubCalls,
+  isRoutine,
   LIFT_HEADER,
   type Message,
   malformed,
+  QUIET_HEADER,
   type Replies,
   type Request,
   type Response,
@@ -51,11 +55,16 @@ export class HubLink implements HubCalls {
   #chain: readonly X509Certificate[] = [];
   #turn: number;
   #socket: WebSocket | null = null;
+  /** Null unless the worker of the connection has agreed to be quiet. */
+  #heads: { readonly sent: DeflateHistory; readonly received: DeflateHistory } | null = null;
   #pending: Pending | null = null;
+  #calls = 0;
+  readonly meter: TrafficMeter;
   #isClosed = false;
 
   /** `own` has the replica's certificate, if any. Throws ERR_OPTION if the options are invalid. */
-  constructor(site: string, options: HubOptions, own: CredentialFiles | null) {
+  constructor(site: string, options: HubOptions, own: CredentialFiles | null, meter = new TrafficMeter()) {
+    this.meter = meter;
     this.#site = site;
     this.#options = options;
     this.#urls = workerUrlsOf(options, own !== null);
@@ -71,16 +80,25 @@ export class HubLink implements HubCalls {
   ): Promise<Message<Replies[Name]>> {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw closed();
-      const bytes = encodeMessage(request, rows);
+      const bytes = encodeMessage(request, rows, isRoutine(request) ? this.#heads?.sent : undefined);
+      this.#calls += 1;
       if (this.#socket === null) this.#connect(bytes);
       else this.#socket.send(bytes);
       this.#pending = { resolve: resolve as Pending['resolve'], reject };
     });
   }
 
+  get isQuiet(): boolean {
+    return this.#heads !== null;
+  }
+
+  credentials(): string {
+    return JSON.stringify([this.#own?.current().pem.cert, this.lift()]);
+  }
+
   /** Returns a link with the same credentials. Each carries one call at a time. */
   another(): HubLink {
-    return new HubLink(this.#site, this.#options, this.#own);
+    return new HubLink(this.#site, this.#options, this.#own, this.meter);
   }
 
   /** When the certificate of the last worker, or a CA above it, expires; infinite if none is known. */
@@ -103,6 +121,7 @@ export class HubLink implements HubCalls {
     const socket = new DialedWebSocket(url, [SUBPROTOCOL], {
       headers: {
         [SITE_HEADER]: encodeURIComponent(this.#site),
+        [QUIET_HEADER]: '1',
         ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
         ...(own == null ? {} : { [CERTIFICATE_HEADER]: own.raw.toString('base64') }),
         ...(lift.length === 0 || lift.length > LIFT_BYTES_MAX ? {} : { [LIFT_HEADER]: lift.toString('base64') }),
@@ -122,10 +141,15 @@ export class HubLink implements HubCalls {
       .once('upgrade', (response) => {
         const shown = response.socket instanceof TLSSocket ? response.socket.getPeerX509Certificate() : undefined;
         if (shown !== undefined) this.#chain = chainOfPeer(shown);
-        keepAlive(socket, response.socket);
+        const countTraffic = this.meter.watch(response.socket);
+        socket.on('message', countTraffic).on('ping', countTraffic);
+        const isQuiet = QUIET_HEADER in response.headers && socket === this.#socket;
+        if (isQuiet) this.#heads = { sent: new DeflateHistory(), received: new DeflateHistory() };
+        keepAlive(socket, response.socket, isQuiet ? () => this.#pending && this.#calls : null);
       })
       .once('open', () => socket.send(first))
       .once('unexpected-response', (_request, response) => {
+        this.meter.watch(response.socket);
         void refusalIn(response, url).then((error) => this.#drop(socket, error));
       })
       .on('message', (bytes: Buffer) => this.#receive(socket, bytes))
@@ -136,7 +160,7 @@ export class HubLink implements HubCalls {
   #receive(socket: WebSocket, bytes: Buffer): void {
     if (socket !== this.#socket) return;
     try {
-      const { head, rows } = decodeMessage(bytes) as Message<unknown> as Message<Response>;
+      const { head, rows } = decodeMessage(bytes, this.#heads?.received) as Message<unknown> as Message<Response>;
       if ('wake' in head) return this.onWake();
       if ('error' in head) throw errorOf(head.error);
       if (this.#pending === null) throw malformed('a reply without a call');
@@ -151,6 +175,7 @@ export class HubLink implements HubCalls {
     if (socket !== this.#socket) return;
     const pending = this.#pending;
     this.#socket = null;
+    this.#heads = null;
     this.#pending = null;
     socket.terminate();
     if (pending === null) this.onWake();

@@ -22,8 +22,8 @@ interface ReporterParts {
 /** Describes the backlog and the problems of an uplink, for the hub and for the replica's status. */
 export class Reporter {
   readonly #parts: ReporterParts;
-  /** What the hub was last told, apart from times and vectors. */
-  #delivered = '';
+  /** The last report of a call of `state`. */
+  #delivered: Report | null = null;
 
   constructor(parts: ReporterParts) {
     this.#parts = parts;
@@ -44,8 +44,15 @@ export class Reporter {
   }
 
   /** The report for a call of `state`. */
-  current(view: HubView): Report {
-    return this.#report(this.backlog(view), this.problem);
+  whole(view: HubView): Report {
+    const { store, lag } = this.#parts;
+    const caughtUpWith = lag.isCaughtUp ? view.position.page : undefined;
+    return {
+      ...this.#current(view),
+      caughtUpWith,
+      seen: store.core.seen().sorted(),
+      members: store.core.status.members,
+    };
   }
 
   /** The report for a page, after which the hub has this cursor. */
@@ -59,12 +66,22 @@ export class Reporter {
 
   /** Records that the hub has answered a call of `state` with this report. */
   delivered(report: Report | null): void {
-    this.#delivered = report === null ? '' : summaryOf(report);
+    this.#delivered = report;
   }
 
   /** True if something has changed that the hub should learn before the next regular report. */
   hasNews(view: HubView): boolean {
-    return this.#delivered !== summaryOf(this.current(view));
+    return this.#delivered === null || summaryOf(this.#delivered) !== summaryOf(this.#current(view));
+  }
+
+  /** True if a report would only repeat the last one, which has announced that such reports are omitted. */
+  isKnown(view: HubView): boolean {
+    const timeless = (report: Report): string => JSON.stringify({ ...report, lagMs: undefined, quietMs: undefined });
+    return this.#delivered?.quietMs !== undefined && timeless(this.#delivered) === timeless(this.whole(view));
+  }
+
+  #current(view: HubView): Report {
+    return this.#report(this.backlog(view), this.problem);
   }
 
   /** The problems that a page does not solve. */

@@ -1,8 +1,10 @@
 import { backoffMs } from '../../base/retry/backoff.js';
 import type { Cancel } from '../../base/time.js';
-import type { Pace } from '../limits.js';
+import { OMITTED_REPORTS_MAX, type Pace, REFUSED_FRACTION, REFUSED_RETRY_MS_MAX } from '../limits.js';
 
 const FIRST_RETRY_MS = 100;
+/** How often a refused replica checks whether it has new credentials. */
+const CREDENTIALS_POLL_MS = 1_000;
 
 /** The time and the randomness of a process, real or simulated. */
 export interface System {
@@ -20,8 +22,13 @@ export interface System {
 export class UplinkSchedule {
   readonly #system: System;
   readonly #pace: Pace;
-  /** The monotonic time of the next refresh. */
-  #refreshAt = 0;
+  /** The monotonic times of the next regular refresh, and of the next one that was asked for. */
+  #regularAt = 0;
+  #askedAt = 0;
+  /** The number of regular refreshes that were omitted since the last one. */
+  #omitted = 0;
+  /** The sum of the pauses since the worker began to refuse the replica. */
+  #refusedMs = 0;
   /** The monotonic time of the last page that held a whole backlog; null if the last backlog needed several. */
   #smallPageAt: number | null = null;
   /** The number of failed turns, which sets the backoff. */
@@ -38,18 +45,32 @@ export class UplinkSchedule {
     this.#pace = pace;
   }
 
-  get isRefreshDue(): boolean {
-    return this.#system.steady() >= this.#refreshAt;
+  /** True if a turn must begin with a refresh. `isNeedless` says whether a regular one would tell nothing new. */
+  takeRefresh(isNeedless: () => boolean): boolean {
+    const now = this.#system.steady();
+    if (now >= this.#askedAt) return true;
+    if (now < this.#regularAt) return false;
+    if (this.#omitted >= OMITTED_REPORTS_MAX || !isNeedless()) return true;
+    this.#omitted += 1;
+    this.#regularAt += this.#pace.reportMs;
+    return this.takeRefresh(isNeedless);
+  }
+
+  /** For how long refreshes may be omitted. */
+  get quietMs(): number {
+    return OMITTED_REPORTS_MAX * this.#pace.reportMs;
   }
 
   /** Records that a refresh begins, and schedules the next regular one. */
   refreshing(): void {
-    this.#refreshAt = this.#system.steady() + this.#pace.reportMs;
+    this.#regularAt = this.#system.steady() + this.#pace.reportMs;
+    this.#askedAt = Number.POSITIVE_INFINITY;
+    this.#omitted = 0;
   }
 
   /** Schedules a refresh for this monotonic time at the latest. */
   refreshBy(at: number): void {
-    this.#refreshAt = Math.min(this.#refreshAt, at);
+    this.#askedAt = Math.min(this.#askedAt, at);
   }
 
   refreshSoon(ms = FIRST_RETRY_MS): void {
@@ -58,7 +79,7 @@ export class UplinkSchedule {
 
   /** Makes the next turn begin with a refresh. */
   refreshNext(): void {
-    this.#refreshAt = 0;
+    this.#askedAt = 0;
   }
 
   beginTurn(): void {
@@ -83,14 +104,29 @@ export class UplinkSchedule {
 
   /** Records that nothing fails any more. */
   resetBackoff(): void {
-    this.#failures = 0;
+    this.#failures = this.#refusedMs = 0;
   }
 
   /** Waits after a failed turn. */
   backOff(): Promise<void> {
-    const ms = backoffMs(FIRST_RETRY_MS, this.#failures, this.#pace.retryMsMax);
+    return this.#pause(this.#nextBackoffMs(0));
+  }
+
+  /** Waits after the worker has refused the replica. Each attempt costs a handshake, so only new credentials hurry it. */
+  async backOffRefused(credentials: () => string): Promise<void> {
+    const refused = credentials();
+    let leftMs = this.#nextBackoffMs(Math.min(REFUSED_FRACTION * this.#refusedMs, REFUSED_RETRY_MS_MAX));
+    this.#refusedMs += leftMs;
+    for (; leftMs > 0 && !this.#isStopped; leftMs -= CREDENTIALS_POLL_MS) {
+      await this.#pause(Math.min(leftMs, CREDENTIALS_POLL_MS));
+      if (!this.#isStopped && credentials() !== refused) return this.resetBackoff();
+    }
+  }
+
+  #nextBackoffMs(leastMs: number): number {
+    const ms = Math.max(backoffMs(FIRST_RETRY_MS, this.#failures, this.#pace.retryMsMax), leastMs);
     this.#failures += 1;
-    return this.#pause(ms * (0.5 + this.#system.random() / 2));
+    return ms * (0.5 + this.#system.random() / 2);
   }
 
   /** Waits for a short, random time. */
@@ -108,7 +144,7 @@ export class UplinkSchedule {
     const system = this.#system;
     const { intervalMs, lingerMs } = this.#pace;
     this.#isIdle = true;
-    if (!this.#isWoken) await this.#pause(this.#refreshAt - system.steady());
+    if (!this.#isWoken) await this.#pause(Math.min(this.#regularAt, this.#askedAt) - system.steady());
     this.#isIdle = false;
     const restMs = (this.#smallPageAt ?? Number.NEGATIVE_INFINITY) + intervalMs - system.steady();
     if (this.#isWoken) await this.#pause(Math.max(restMs, lingerMs * (0.5 + system.random())));

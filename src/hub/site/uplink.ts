@@ -1,7 +1,7 @@
-import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import type { Driver } from '../../kv/driver/driver.js';
-import type { Pace } from '../limits.js';
+import { type Pace, REFUSED_RETRY_MS_MAX } from '../limits.js';
 import type { HubCalls } from '../protocol.js';
 import { Downloads } from './downloads.js';
 import { keepsExpired } from './expired.js';
@@ -18,6 +18,10 @@ import { Sender, type SenderParts } from './sender.js';
 import { type Job, UplinkErrors } from './uplink-errors.js';
 import type { UplinkPhase } from './uplink-phase.js';
 import { type System, UplinkSchedule } from './uplink-schedule.js';
+
+/** The verdicts of a worker that no retry changes. */
+const REFUSALS: readonly (ErrorCode | undefined)[] = ['ERR_DENIED', 'ERR_VERSION_MISMATCH'];
+const REFUSED_ADVICE = `The replica retries within ${REFUSED_RETRY_MS_MAX / 60_000} minutes, or when it is restarted.`;
 
 export interface UplinkParts {
   readonly driver: Driver;
@@ -105,7 +109,8 @@ export class Uplink {
   /** The warnings for `barista status`. */
   get notices(): readonly string[] {
     const { error } = this.state;
-    return error === null ? [] : [`${error.message}. ${error.advice}`];
+    const retries = REFUSALS.includes(error?.code) ? ` ${REFUSED_ADVICE}` : '';
+    return error === null ? [] : [`${error.message}. ${error.advice}${retries}`];
   }
 
   close(): void {
@@ -145,7 +150,8 @@ export class Uplink {
       } catch {
         // `#errors` has recorded the error. After any doubt, only the hub knows the position.
         schedule.refreshNext();
-        await schedule.backOff();
+        const isRefused = REFUSALS.includes(this.#errors.of('link')?.code);
+        await (isRefused ? schedule.backOffRefused(() => this.#parts.link.credentials?.() ?? '') : schedule.backOff());
       }
     }
   }
@@ -154,7 +160,8 @@ export class Uplink {
   async #turn(): Promise<boolean> {
     const schedule = this.#schedule;
     schedule.beginTurn();
-    if (schedule.isRefreshDue) await this.#errors.attempt('link', () => this.#refresh());
+    if (schedule.takeRefresh(() => this.#isRefreshNeedless()))
+      await this.#errors.attempt('link', () => this.#refresh());
     const outcomes = [
       await this.#step('recover', (view) => this.#recover(view)),
       await this.#step('feed', (view) => this.#applyFeeds(view)),
@@ -188,22 +195,28 @@ export class Uplink {
     return this.#errors.attempt(job, aligned).catch(toBaristaError);
   }
 
+  /** True if the hub knows all that a report would say. While the replica lacks writes, it watches its peers' reports. */
+  #isRefreshNeedless(): boolean {
+    const { view } = this.#phase;
+    const isCalm = this.#parts.link.isQuiet === true && this.#errors.isEmpty && !this.#lag.isLacking;
+    return isCalm && view !== null && this.#reporter.isKnown(view);
+  }
+
   /** Reports to the hub, and learns its position and the feeds. */
   async #refresh(): Promise<void> {
     const { link, system } = this.#parts;
     const { core } = this.#store;
     const former = this.#phase.view;
     this.#schedule.refreshing();
-    const own = former && this.#reporter.current(former);
-    const caughtUpWith = this.#lag.isCaughtUp ? former?.position.page : undefined;
-    const report = own && { ...own, caughtUpWith, seen: core.seen().sorted(), members: core.status.members };
+    const own = former && this.#reporter.whole(former);
+    const report = own && link.isQuiet === true ? { ...own, quietMs: this.#schedule.quietMs } : own;
     const wantsPeers = this.#lag.isLacking;
     const askedAt = system.steady();
     const { head } = await link.call({ call: 'state', report, wantsPeers });
     const { position, heads, prefixes, peers = null } = head;
     this.#feeds.appliedEarlier = head.applied ?? this.#feeds.appliedEarlier;
     this.#contactAt = system.now();
-    this.#reporter.delivered(own);
+    this.#reporter.delivered(report);
     const history = await this.#history.at(position);
     if (history === null) return this.#refresh();
     const hasMoved = former?.position.page !== position.page;

@@ -116,9 +116,9 @@ async function peersOf(engine: AnsweringEngine, site: string, report: Report): P
   const own = contacts.find((contact) => reporterOf(contact.report) === reporterOf(report));
   if (own === undefined) return [];
   const others = contacts.filter((contact) => contact !== own);
-  return others.flatMap(({ report: { replica, seen }, contactAt }) => {
+  return others.flatMap(({ report: { replica, seen, quietMs = 0 }, contactAt }) => {
     if (seen === undefined) return [];
-    return { replica, seen, silentMs: own.contactAt - contactAt, isConcurrent: contactAt > own.firstAt };
+    return { replica, seen, silentMs: own.contactAt - contactAt - quietMs, isConcurrent: contactAt > own.firstAt };
   });
 }
 

@@ -1,13 +1,16 @@
 import type { WebSocket } from 'ws';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Log, LogFields } from '../../base/log.js';
+import { DeflateHistory } from '../../net/deflate-history.js';
 import { monotonicMs } from '../../net/system.js';
 import { type Engine, kindOf, type Row, type Site } from '../engine.js';
-import { MESSAGE_BYTES_MAX, RECHECK_MS, WORKER_HELD_BYTES_MAX } from '../limits.js';
+import { MESSAGE_BYTES_MAX, QUIET_REVIEW_MS, RECHECK_MS, WORKER_HELD_BYTES_MAX } from '../limits.js';
 import {
   decodeMessage,
+  digestOfRevocations,
   encodeMessage,
   failureOf,
+  isRoutine,
   type Message,
   type Request,
   type Response,
@@ -47,6 +50,13 @@ export function countCall({ calls }: Tally, call: string, outcome: string): void
   calls.set(call, outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1));
 }
 
+interface Admission {
+  readonly claim: Claim;
+  readonly site: Site;
+  /** True if the replica has sent `QUIET_HEADER`. */
+  readonly isQuiet: boolean;
+}
+
 /** Answers the calls of one authenticated replica. */
 export class SiteConnection {
   readonly #socket: WebSocket;
@@ -58,9 +68,15 @@ export class SiteConnection {
   #replica: string | null;
   #checkedAt = monotonicMs();
   #isBusy = false;
+  #calls = 0;
   #isWoken = false;
+  /** Absent unless the replica is quiet. */
+  readonly #heads: { readonly sent: DeflateHistory; readonly received: DeflateHistory } | undefined;
+  readonly #review: NodeJS.Timeout | undefined;
+  /** The site as the replica knows it; null before its first call of `state`. */
+  #told: { readonly page: string; readonly settings: string } | null = null;
 
-  constructor(socket: WebSocket, claim: Claim, site: Site, shared: Shared) {
+  constructor(socket: WebSocket, { claim, site, isQuiet }: Admission, shared: Shared) {
     this.#socket = socket;
     this.#claim = claim;
     this.#shared = shared;
@@ -69,25 +85,50 @@ export class SiteConnection {
     this.#receipts = claim.shown === null ? undefined : new Receipts();
     this.#receipts?.note(site.contactAt, site.position);
     socket.on('message', (bytes: Buffer) => void this.#receive(bytes));
+    if (!isQuiet) return;
+    this.#heads = { sent: new DeflateHistory(), received: new DeflateHistory() };
+    this.#review = setInterval(() => void this.#wakeIfChanged(), QUIET_REVIEW_MS);
+    socket.once('close', () => clearInterval(this.#review));
   }
 
-  /** Notifies the site if it follows one of these feeds, once until it asks for its state. */
+  /** The number of the call in progress; null if there is none. */
+  get call(): number | null {
+    return this.#isBusy ? this.#calls : null;
+  }
+
+  /** Notifies the site if it follows one of these feeds. */
   wake(grown: ReadonlySet<string>): void {
-    if (this.#isWoken || !this.#site.feeds.some((feed) => grown.has(feed))) return;
+    if (this.#site.feeds.some((feed) => grown.has(feed))) this.#wake();
+  }
+
+  /** Notifies the site, once until it asks for its state. */
+  #wake(): void {
+    if (this.#isWoken) return;
     this.#isWoken = true;
     this.#socket.send(encodeMessage({ wake: true }));
+  }
+
+  /** Reads the site in place of an omitted report, so that the replica learns of a change or an outage as soon. */
+  async #wakeIfChanged(): Promise<void> {
+    const told = this.#told;
+    if (told === null || this.#isWoken || this.#isBusy) return;
+    const site = await this.#shared.engine.site(this.#site.name).catch(() => null);
+    if (told !== this.#told || this.#isBusy) return;
+    if (site?.position.page !== told.page || settingsOf(site) !== told.settings) this.#wake();
   }
 
   async #receive(bytes: Buffer): Promise<void> {
     // A site makes one call at a time, and reads each response.
     if (this.#isBusy || this.#socket.bufferedAmount > MESSAGE_BYTES_MAX) return this.#socket.terminate();
     this.#isBusy = true;
+    this.#calls += 1;
     const { tally, log, warn } = this.#shared;
     let call = 'unknown';
     let held = 0;
     let response: Message<Response>;
+    let history: DeflateHistory | undefined;
     try {
-      const message = decodeMessage(bytes);
+      const message = decodeMessage(bytes, this.#heads?.received);
       const request = requestOf(message);
       call = request.call;
       if (tally.heldBytes + message.size > WORKER_HELD_BYTES_MAX) throw overloaded();
@@ -95,6 +136,7 @@ export class SiteConnection {
       tally.heldBytes += held;
       const { head: reply, rows } = await this.#answer(request, message.rows);
       response = { head: { reply }, rows };
+      if (isRoutine(request)) history = this.#heads?.sent;
       countCall(tally, call, 'isCommitted' in reply && !reply.isCommitted ? 'stale' : 'ok');
     } catch (thrown) {
       const error = toBaristaError(thrown);
@@ -110,7 +152,7 @@ export class SiteConnection {
     }
     tally.heldBytes -= held;
     this.#isBusy = false;
-    this.#socket.send(encodeMessage(response.head, response.rows));
+    this.#socket.send(encodeMessage(response.head, response.rows, history));
   }
 
   async #answer(request: Request, rows: readonly Row[]): Promise<Answer> {
@@ -135,8 +177,13 @@ export class SiteConnection {
       },
     });
     const { head, reasons = [] } = answered;
-    if ('isCommitted' in head && head.isCommitted)
+    if (request.call === 'state') {
+      this.#told = { page: this.#site.position.page, settings: settingsOf(this.#site) };
+      this.#review?.refresh();
+    } else if (request.call === 'commit' && 'isCommitted' in head && head.isCommitted) {
+      this.#told &&= { ...this.#told, page: request.position.page };
       tally.rows += rows.filter((row) => kindOf(row) !== 'internal').length - reasons.length;
+    }
     if (request.call === 'feed') tally.feedEntries += answered.rows.length;
     if (reasons.length > 0)
       warn(
@@ -163,6 +210,11 @@ export class SiteConnection {
   #refuseRevoked(): void {
     if (this.#replica !== null) refuseRevoked(this.#shared.rules, this.#site, this.#replica, this.#claim.shown);
   }
+}
+
+/** Everything but the position that decides the answer to a call of `state`. */
+function settingsOf({ feeds, prefixes, revocations, tokenHash, authority }: Site): string {
+  return JSON.stringify([feeds, prefixes, digestOfRevocations(revocations), tokenHash, authority]);
 }
 
 function overloaded(): BaristaError {

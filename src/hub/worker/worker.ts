@@ -21,7 +21,7 @@ import {
   WORKER_CONNECTIONS_MAX,
 } from '../limits.js';
 import { requireSchema } from '../open-engine.js';
-import { FIRST_SUBPROTOCOL, failureOf, SUBPROTOCOL } from '../protocol.js';
+import { FIRST_SUBPROTOCOL, failureOf, QUIET_HEADER, SUBPROTOCOL } from '../protocol.js';
 import { type Claim, claimOf, provenSite, shownId, signersFor, sitesFor, whyUnproven } from './credentials.js';
 import { Registrations } from './registrations.js';
 import { type RecordRules, refuseRevoked, withLift } from './revocations.js';
@@ -95,6 +95,9 @@ export class Worker {
       certificate === null ? createServer(timeouts) : createSecureServer({ ...timeouts, ...tls, ...certificate });
     this.#server.maxConnections = WORKER_CONNECTIONS_MAX;
     limitUpgrades(this.#server, offersWebSocket);
+    this.#upgrades.on('headers', (headers, request) => {
+      if (QUIET_HEADER in request.headers) headers.push(`${QUIET_HEADER}: 1`);
+    });
     this.#server
       .on('connection', (socket) => {
         // A declined upgrade comes here again.
@@ -262,11 +265,12 @@ export class Worker {
       const site = await this.#admit(claim);
       countCall(this.tally, 'connect', 'ok');
       this.#upgrades.handleUpgrade(request, socket, head, (webSocket) => {
-        const connection = new SiteConnection(webSocket, claim, site, this.#shared);
+        const isQuiet = QUIET_HEADER in request.headers;
+        const connection = new SiteConnection(webSocket, { claim, site, isQuiet }, this.#shared);
         this.#connections.add(connection);
         webSocket.on('error', () => undefined).once('close', () => this.#connections.delete(connection));
         this.#limit(site.name, webSocket);
-        keepAlive(webSocket, request.socket);
+        keepAlive(webSocket, request.socket, isQuiet ? () => connection.call : null);
       });
     } catch (thrown) {
       const error = toBaristaError(thrown);

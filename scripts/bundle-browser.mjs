@@ -2,12 +2,15 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build, transform } from 'esbuild';
+import { licensesOf } from './bundle-console.mjs';
 
 /** The codes whose default advice suits a device. That of the others is about replicas and the command line. */
 const ADVISED = ['ERR_INVALID_KEY', 'ERR_OVERLOADED', 'ERR_CLOSED', 'ERR_CONFLICT', 'ERR_OUTCOME', 'ERR_INTERNAL'];
 
+/** Returns the licenses of the packages in the module. */
 export async function bundleBrowser(root, outdir) {
-  await build({
+  const { metafile } = await build({
+    metafile: true,
     absWorkingDir: root,
     entryPoints: { 'device-browser': 'src/device/browser/library.ts' },
     outdir,
@@ -21,6 +24,7 @@ export async function bundleBrowser(root, outdir) {
   });
   const path = join(outdir, 'device-browser.js');
   writeFileSync(path, withPureConstants(readFileSync(path, 'utf8')));
+  return licensesOf(root, Object.keys(metafile.inputs));
 }
 
 /** Marks constants such as `LIMIT = 8 * 1024` and `AT = PREFIX.length + 1` as pure. esbuild keeps unused arithmetic otherwise. */

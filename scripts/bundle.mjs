@@ -48,7 +48,7 @@ if (isDue) {
       drizzle: 'src/client/orm/drizzle.ts',
     },
   });
-  await (await import('./bundle-browser.mjs')).bundleBrowser(root, outdir);
+  const ofBrowser = await (await import('./bundle-browser.mjs')).bundleBrowser(root, outdir);
   // Pages load the hooks too, so they share no chunk with the modules for Node.js.
   await build({ ...options, platform: 'neutral', entryPoints: { react: 'src/react/library.ts' } });
   // It takes the class of errors from the `barista/device` that the application has.
@@ -99,7 +99,7 @@ if (isDue) {
     return `${name}\n\n${readFileSync(join(folder, file), 'utf8')}`;
   });
   const ofConsole = await (await import('./bundle-console.mjs')).bundleConsole(root, outdir);
-  writeFileSync(join(outdir, 'LICENSES.txt'), [...licenses, ...ofConsole].join('\n'));
+  writeFileSync(join(outdir, 'LICENSES.txt'), [...licenses, ...ofConsole, ...ofBrowser].join('\n'));
   await (await import('./bundle-playground.mjs')).bundlePlayground(root, outdir);
   const loader = 'src/cli/cached.ts';
   await build({

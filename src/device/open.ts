@@ -118,6 +118,7 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
     user,
     servers,
     token: (done) => settle(async () => (await credentials.renew()).token, done, noToken),
+    isTokenFixed: typeof token !== 'function',
     procedures,
     storage: storage.blobs === undefined ? portOf(storage) : budget.guard(portOf(storage)),
     dial: platform.dial,

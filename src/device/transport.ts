@@ -1,5 +1,6 @@
 import { BaristaError, messageOf } from '../base/errors.js';
 import type { Channel, ChannelEvents, Dial, WireError } from './protocol/messages.js';
+import { type Deflate, PACKED, Packing } from './protocol/packing.js';
 import { fromWireError } from './protocol/values.js';
 
 /** A WebSocket that has not echoed its probe after this long gets a polling channel as its rival. */
@@ -18,7 +19,8 @@ const SEND_LENGTH = 65_536;
 
 /** The part of a WebSocket that a device uses. Browsers, React Native and the package `ws` have it. */
 interface Socket {
-  send(text: string): void;
+  binaryType: string;
+  send(message: string | Uint8Array<ArrayBuffer>): void;
   close(): void;
   addEventListener(type: 'open' | 'message' | 'error' | 'close', listener: (event: object) => void): void;
 }
@@ -35,13 +37,14 @@ export type Fetch = (
  * Returns the function that connects a device to a server: by WebSocket, or else by long polling. No message is sent
  * before one of the two has made a round trip, so none is sent twice, and the size of the hello does not affect the choice.
  */
-export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
+export function dialWith(WebSocket: SocketConstructor, fetch: Fetch, deflate: Deflate): Dial {
   /** When each server was last found to need polling. */
   const polledAt = new Map<string, number>();
   /** The time that is added for each distant server. */
   const addedMs = new Map<string, number>();
   return (server: string, events: ChannelEvents): Channel => {
     const queue: string[] = [];
+    const packing = new Packing(deflate);
     const requests = new AbortController();
     const timers: ReturnType<typeof setTimeout>[] = [];
     let socket: Socket | undefined;
@@ -90,15 +93,27 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
       );
     };
 
+    const receive = (data: unknown): void => {
+      let text: string;
+      try {
+        text =
+          typeof data === 'string' ? packing.unpackLine(data) : packing.unpack(new Uint8Array(data as ArrayBuffer));
+      } catch (thrown) {
+        return fail(thrown);
+      }
+      events.message(text);
+    };
+
     /** Opens a WebSocket and sends an empty message, which the server echoes. */
     const probe = (works: (opened: Socket) => void, ended: () => void): void => {
       let own: Socket;
       try {
-        own = new WebSocket(`${server.replace(/^http/, 'ws')}/device`);
+        own = new WebSocket(`${server.replace(/^http/, 'ws')}/device?${PACKED}`);
       } catch {
         return ended();
       }
       socket = own;
+      own.binaryType = 'arraybuffer';
       let isProven = false;
       const end = (): void => {
         if (socket !== own) return;
@@ -110,7 +125,7 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
       own.addEventListener('close', end);
       own.addEventListener('message', (event) => {
         if (socket !== own) return;
-        if (isProven) return events.message(String((event as { data: unknown }).data));
+        if (isProven) return receive((event as { data: unknown }).data);
         isProven = true;
         works(own);
       });
@@ -124,7 +139,7 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
           clearTimers();
           requests.abort();
           flush = () => {
-            for (const text of queue.splice(0)) opened.send(text);
+            for (const text of queue.splice(0)) opened.send(packing.hasUnpacked ? packing.pack(text) : text);
           };
           flush();
         },
@@ -183,13 +198,10 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
       let isSending = false;
       const send = async (): Promise<void> => {
         for (isSending = true; queue.length > 0 && !isClosed; ) {
-          const channel = `${id} ${sent}`;
-          let body = queue[0] as string;
-          let count = 1;
-          while (count < queue.length && body.length + (queue[count] as string).length < SEND_LENGTH)
-            body += `\n${queue[count++]}`;
-          sent += queue.splice(0, count).length;
-          await post('send', channel, body);
+          const channel = `${id} ${sent} ${PACKED}`;
+          const lines = takeRequest(queue).map((text) => (packing.hasUnpacked ? packing.packLine(text) : text));
+          sent += lines.length;
+          await post('send', channel, lines.join('\n'));
         }
         isSending = false;
       };
@@ -201,7 +213,7 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
         const lines = (await post('poll', `${id} ${received}`)).split('\n');
         if (lines.pop() !== '') throw new Error('a response was cut off');
         received += lines.length;
-        for (const line of lines) if (!isClosed) events.message(line);
+        for (const line of lines) if (!isClosed) receive(line);
       }
     };
 
@@ -226,6 +238,7 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
     return {
       // A second probe, the hello, and a first poll that also carries pages.
       graceMs: () => 3 * added(),
+      packedRatio: () => packing.ratio,
       send: (text) => {
         if (isClosed) return;
         queue.push(text);
@@ -237,6 +250,16 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch): Dial {
       },
     };
   };
+}
+
+/** Removes the messages of the next request from the queue. */
+function takeRequest(queue: string[]): readonly string[] {
+  let length = 0;
+  const count = queue.findIndex((text, at) => {
+    length += text.length + 1;
+    return at > 0 && length > SEND_LENGTH;
+  });
+  return queue.splice(0, count === -1 ? queue.length : count);
 }
 
 function jsonOf(text: string): { readonly channel?: unknown; readonly error?: WireError } | null {

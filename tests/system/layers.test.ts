@@ -304,8 +304,8 @@ describe('the source tree', () => {
   test('every imported package is declared, as Yarn and pnpm require', () => {
     const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
     const imported = sources
-      // The packages of the console and the playground are bundled.
-      .filter(({ path }) => !/^src\/(?:console\/page|playground)\//.test(path))
+      // The packages of the console, the playground and the devices in browsers are bundled.
+      .filter(({ path }) => !/^src\/(?:console\/page\/|playground\/|device\/portable-deflate)/.test(path))
       .flatMap(({ text }) => [
         ...withoutComments(text).matchAll(
           /(?:^(?:import .*|\}) from |\b(?:import|require)\()'((?:@[\w-]+\/)?[\w-]+)['/]/gm,

@@ -6,6 +6,7 @@ import type { Device, DeviceOptions } from '../api.js';
 import { fetchWithCookies } from '../credentials.js';
 import type { OpenDevice } from '../device.js';
 import { openOn } from '../open.js';
+import { PORTABLE_DEFLATE } from '../portable-deflate.js';
 import { dialWith } from '../transport.js';
 import { databaseOf, IndexedDbStorage } from './indexeddb-storage.js';
 import { Tab } from './tab.js';
@@ -35,7 +36,7 @@ export function openDevice(options: DeviceOptions): Promise<Device> {
     opened = { device, tab: new Tab(device, databaseOf(name, device.user), locks, options.servers.length > 0) };
     if (isShared) keepStorage(device);
   };
-  const dial = dialWith(globalThis.WebSocket, fetchWithCookies);
+  const dial = dialWith(globalThis.WebSocket, fetchWithCookies, PORTABLE_DEFLATE);
   return openOn({ dial, openStorage, start }, options);
 }
 

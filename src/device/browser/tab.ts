@@ -68,6 +68,8 @@ export class Tab {
       for (const type of types.split(' ')) target?.addEventListener?.(type, listener, { signal: listening.signal });
     };
     on(globalThis, 'online offline', () => core.wake());
+    // A script cannot see a new cookie, but a login takes some input.
+    on(globalThis, 'pointerdown keydown', () => core.mayHaveLoggedIn());
     on(globalThis.document, 'visibilitychange', () => isVisible() && this.#greet());
     // A page with a lock or a channel is kept out of the back/forward cache, or dropped from it.
     on(globalThis, 'pagehide', () => this.#stop());

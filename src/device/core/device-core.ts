@@ -33,6 +33,8 @@ export interface CoreOptions {
   readonly user: string;
   readonly servers: readonly string[];
   readonly token: (done: Done<string | undefined>) => void;
+  /** True if the application has no token function. */
+  readonly isTokenFixed?: boolean;
   readonly procedures: Procedures;
   readonly storage: StoragePort;
   readonly dial: Dial;
@@ -226,6 +228,11 @@ export class DeviceCore {
     if (this.#closed === null) this.#link.wake();
   }
 
+  /** Notes that a cookie may have changed, so that a refused device tries again soon. */
+  mayHaveLoggedIn(): void {
+    this.#link.refusals.cookieMayChange();
+  }
+
   /** Like `wake`, when the application returns to the foreground. */
   probe(): void {
     if (this.#closed === null) this.#link.probe();
@@ -242,6 +249,7 @@ export class DeviceCore {
     link.isPaused = command === 'pause';
     // Reads wait for the new attempt.
     link.isDown = false;
+    link.refusals.clear();
     link.restart();
   }
 

@@ -15,6 +15,7 @@ import type {
   ServerMessage,
 } from '../protocol/messages.js';
 import { fromWireError } from '../protocol/values.js';
+import { Refusals } from './refusals.js';
 
 /** The pause after all servers have failed. It doubles with each round, and is shortened by up to half at random. */
 const RETRY_MS = 500;
@@ -27,6 +28,12 @@ const REPLY_MS = 15_000;
 const REPLY_MS_MAX = 20 * 60_000;
 /** How long a reply may take after the application was suspended. */
 const PROBE_MS = 5_000;
+/**
+ * While its token is refused, a device looks for another this often. A slow token function probably uses the network, so
+ * the pause is at least this multiple of its time, up to `RETRY_MS_MAX`.
+ */
+const LOOK_MS = 1_000;
+const LOOK_FACTOR = 500;
 
 /** One connection, from the moment at which the link wants it. */
 export interface Session {
@@ -38,8 +45,12 @@ export interface Session {
 
 export interface LinkParts {
   readonly servers: readonly string[];
+  /** True if the application has no token function. */
+  readonly isTokenFixed?: boolean;
   readonly dial: Dial;
   readonly clock: Clock;
+  /** The monotonic clock, if there is one. */
+  readonly steady?: () => number;
   readonly timers: Timers;
   readonly random: Random;
   /** Starts a session, which sends its hello when it is ready. */
@@ -62,7 +73,11 @@ export class Link {
   isDown = false;
   /** True while the application forbids connections. */
   isPaused = false;
+  readonly refusals: Refusals;
   readonly #parts: LinkParts;
+  #lookMs = LOOK_MS;
+  /** The token of the hello; null before it. */
+  #presented: { readonly token: string | undefined } | null = null;
   #isWanted = false;
   #session: Session | null = null;
   #channel: Channel | null = null;
@@ -78,6 +93,7 @@ export class Link {
 
   constructor(parts: LinkParts) {
     this.#parts = parts;
+    this.refusals = new Refusals(() => parts.steady?.() ?? parts.clock.now());
   }
 
   get server(): string {
@@ -100,8 +116,30 @@ export class Link {
     this.#parts.changed();
   }
 
+  /**
+   * Chooses a server that has not just refused this token, which the application took `tookMs` to supply. If there is none,
+   * it ends the session without a connection, and returns false.
+   */
+  choose(token: string | undefined, tookMs: number): boolean {
+    const { servers, isTokenFixed } = this.#parts;
+    this.#lookMs = isTokenFixed
+      ? RETRY_MS_MAX
+      : Math.min(Math.max(Math.ceil(LOOK_FACTOR * tookMs), LOOK_MS), RETRY_MS_MAX);
+    let waitMs = this.#lookMs;
+    for (let left = servers.length; left > 0; left--, this.#position++) {
+      waitMs = Math.min(waitMs, this.refusals.waitMs(this.server, token));
+      if (waitMs === 0) return true;
+    }
+    this.#end();
+    this.isDown = true;
+    this.#arm(Math.ceil(waitMs), () => this.restart());
+    this.#failRequests(this.error ?? new BaristaError('ERR_DENIED', 'the token was refused'));
+    return false;
+  }
+
   /** Connects now instead of after the pause, or checks the connection. The network may have changed. */
   wake(): void {
+    this.refusals.endPause();
     if (this.#session === null) this.restart();
     else if (this.isWelcomed && !this.#isAwaiting) this.send({ type: 'ping' });
   }
@@ -123,6 +161,10 @@ export class Link {
   /** Ends the connection, and tries the next server. */
   fail(error: BaristaError): void {
     const { servers, random } = this.#parts;
+    const presented = this.isWelcomed ? null : this.#presented;
+    const isRefused = presented !== null && error.code === 'ERR_DENIED';
+    if (isRefused) this.refusals.refused(this.server, presented.token);
+    else if (presented !== null) this.refusals.unreachable(this.server);
     // A connection that had worked ends routinely, for example when its token expires.
     if (this.#failures > 0 || !this.isWelcomed) this.#position += 1;
     this.#end();
@@ -131,7 +173,7 @@ export class Link {
     this.#failures += 1;
     this.isDown ||= this.#failures >= servers.length;
     const isRoundOver = this.#failures % servers.length === 0;
-    const pauseMs = isRoundOver ? backoffMs(RETRY_MS, round, RETRY_MS_MAX) : RETRY_MS / 8;
+    const pauseMs = isRoundOver ? backoffMs(RETRY_MS, round, isRefused ? this.#lookMs : RETRY_MS_MAX) : RETRY_MS / 8;
     this.#arm(pauseMs - random.below(Math.ceil(pauseMs / 2)), () => this.restart());
     if (this.isDown) this.#failRequests(error);
     this.#parts.changed();
@@ -144,6 +186,7 @@ export class Link {
       message: (text) => session === this.#session && this.#receive(text),
       closed: (error) => session === this.#session && this.fail(error),
     });
+    if (message.type === 'hello') this.#presented = { token: message.token };
     const text = JSON.stringify(message);
     this.#channel.send(text);
     if (message.type === 'ack' || message.type === 'ask' || message.type === 'writers') return;
@@ -196,6 +239,7 @@ export class Link {
     if (message.type === 'answer') return this.#answered(message);
     if (message.type === 'pong') return;
     if (message.type === 'welcome') {
+      this.refusals.accepted(this.server);
       this.isWelcomed = true;
       this.isDown = false;
       this.error = null;
@@ -239,6 +283,7 @@ export class Link {
     this.#cancel?.();
     this.#session = null;
     this.#channel = null;
+    this.#presented = null;
     this.#cancel = null;
     this.isWelcomed = false;
     this.#isAwaiting = false;

@@ -207,7 +207,9 @@ export class SyncSession implements Session {
 
   *#hello(): Task<void> {
     const { store, download, link, serverClock, user } = this.#context;
+    const askedAt = serverClock.steady;
     const token = yield* this.#currentToken();
+    if (this.#hasEnded || !link.choose(token || undefined, serverClock.steady - askedAt)) return;
     yield* store.refresh();
     const sync = this.#syncs ? { sync: yield* download.request() } : {};
     if (this.#hasEnded) return;

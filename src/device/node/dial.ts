@@ -1,5 +1,6 @@
 import { DialedWebSocket } from '../../net/dial-websocket.js';
 import { fetchFromAnyAddress } from '../../net/fetch.js';
+import { ZLIB_DEFLATE } from '../../net/zlib-deflate.js';
 import { MESSAGE_BYTES_MAX } from '../protocol/limits.js';
 import type { Dial } from '../protocol/messages.js';
 import { dialWith } from '../transport.js';
@@ -16,4 +17,8 @@ class DeviceSocket extends DialedWebSocket {
 }
 
 /** A polling channel begins with `open`, which may be repeated: an unused channel expires. */
-export const dial: Dial = dialWith(DeviceSocket, (url, init) => fetchFromAnyAddress(url, init, url.endsWith('/open')));
+export const dial: Dial = dialWith(
+  DeviceSocket,
+  (url, init) => fetchFromAnyAddress(url, init, url.endsWith('/open')),
+  ZLIB_DEFLATE,
+);

@@ -270,6 +270,8 @@ export type ServerMessage =
 export interface Channel {
   /** How much longer than usual a reply may take, because the server has proved to be distant. */
   graceMs?(): number;
+  /** The part of their size that large messages take on the link. Absent: they are not compressed. */
+  packedRatio?(): number;
   /** Queues a message. It may be called before the connection is established. */
   send(text: string): void;
   /** Closes the connection after the queued messages. No event follows. */

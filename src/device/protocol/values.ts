@@ -17,12 +17,15 @@ const CHUNK_BYTES = 8_192;
 
 export function toData(bytes: Uint8Array): Data {
   const text = textOf(bytes);
-  if (text !== null && !CONTROL.test(text)) return text;
+  return text !== null && !CONTROL.test(text) ? text : [toBase64(bytes)];
+}
+
+export function toBase64(bytes: Uint8Array): string {
   let binary = '';
   for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {
     binary += String.fromCharCode(...bytes.subarray(at, at + CHUNK_BYTES));
   }
-  return [btoa(binary)];
+  return btoa(binary);
 }
 
 /** Throws if the data is not valid Base64. */

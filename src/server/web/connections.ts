@@ -3,6 +3,7 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Channel } from '../../device/protocol/messages.js';
 import type { DeviceConnection } from '../../device/service/connection.js';
+import { malformed } from '../../device/service/parse.js';
 import type { DeviceService } from '../../device/service/service.js';
 import type { Rewind } from '../../kv/core/reads/claimed-state.js';
 import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
@@ -117,6 +118,19 @@ export class Connection implements TableEntry {
   receive(text: string): void {
     if (this.isIdle) this.#helloLength += text.length;
     this.#device.receive(text);
+  }
+
+  /** Like `receive`. It inflates nothing for a connection that is not authenticated, or has failed. */
+  receivePacked(unpack: () => string): void {
+    if (this.#device.isClosed) return;
+    let text: string;
+    try {
+      if (this.isIdle) throw malformed('a compressed message arrived before the welcome');
+      text = unpack();
+    } catch (thrown) {
+      return this.fail(toBaristaError(thrown));
+    }
+    this.receive(text);
   }
 
   /** Records the bytes of the incomplete incoming message, and of the unsent messages. */

@@ -2,7 +2,9 @@ import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MESSAGE_BYTES_MAX } from '../../device/protocol/limits.js';
+import { PACKED, Packing } from '../../device/protocol/packing.js';
 import { malformed } from '../../device/service/parse.js';
+import { ZLIB_DEFLATE } from '../../net/zlib-deflate.js';
 import { Connection, type Connections, type Transport } from './connections.js';
 import { checkMethod, HttpError, readBody, sendJson, type WebRoute } from './http.js';
 import { LINGER_MS, POLL_BYTES, POLL_GAP_MS, POLL_HOLD_MS } from './limits.js';
@@ -31,7 +33,7 @@ export function pollRoute(all: Connections): WebRoute {
       channels.set(id, new PollChannel(all, request, () => channels.delete(id)));
       return sendJson(response, 200, { channel: id });
     }
-    const [id = '', count = ''] = String(request.headers['barista-channel']).split(' ');
+    const [id = '', count = '', form] = String(request.headers['barista-channel']).split(' ');
     const channel = channels.get(id);
     if (path === '/close') {
       channel?.destroy();
@@ -39,7 +41,7 @@ export function pollRoute(all: Connections): WebRoute {
     }
     if (channel === undefined) throw gone('it has ended, or a load balancer sent the request to another server');
     if (path === '/poll') return channel.poll(Number(count), response);
-    await channel.take(Number(count), request);
+    await channel.take(Number(count), request, form === PACKED);
     endResponse(response.writeHead(204));
   };
 }
@@ -47,6 +49,8 @@ export function pollRoute(all: Connections): WebRoute {
 class PollChannel implements Transport {
   readonly #connection: Connection;
   readonly #forget: () => void;
+  /** Null unless the device has asked for it. */
+  #packing: Packing | null = null;
   #queue: Buffer[] = [];
   #queuedBytes = 0;
   /** The numbers of messages so far. */
@@ -69,11 +73,13 @@ class PollChannel implements Transport {
     this.#after(POLL_GAP_MS, () => this.destroy());
   }
 
-  async take(count: number, request: IncomingMessage): Promise<void> {
+  async take(count: number, request: IncomingMessage, isPacked: boolean): Promise<void> {
     // The device must still get the last message, by its poll.
     if (this.#state !== 'open') return;
     if (count !== this.#received || this.#reading !== null) throw this.#outOfOrder();
     this.#reading = request;
+    if (isPacked) this.#packing ??= new Packing(ZLIB_DEFLATE);
+    const packing = this.#packing;
     let body: Buffer;
     try {
       body = await readBody(request, MESSAGE_BYTES_MAX, (bytes) => {
@@ -90,7 +96,9 @@ class PollChannel implements Transport {
     for (let at = 0; at < body.length && this.#state === 'open'; this.#received++) {
       const found = body.indexOf('\n', at);
       const end = found === -1 ? body.length : found;
-      this.#connection.receive(body.toString('utf8', at, end));
+      const line = body.toString('utf8', at, end);
+      if (packing === null || line.startsWith('{')) this.#connection.receive(line);
+      else this.#connection.receivePacked(() => packing.unpackLine(line));
       at = end + 1;
     }
     this.#account();
@@ -111,11 +119,15 @@ class PollChannel implements Transport {
 
   send(text: string): void {
     if (this.#state !== 'open') return;
-    const line = Buffer.from(`${text}\n`);
+    const line = Buffer.from(`${this.#packing?.packLine(text) ?? text}\n`);
     // Messages of one turn share a response.
     if (this.#queue.push(line) === 1) queueMicrotask(() => this.#queue.length > 0 && this.#respond());
     this.#queuedBytes += line.length;
     this.#account();
+  }
+
+  packedRatio(): number {
+    return this.#packing?.ratio ?? 1;
   }
 
   close(): void {

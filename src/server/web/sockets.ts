@@ -2,11 +2,13 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { MESSAGE_BYTES_MAX } from '../../device/protocol/limits.js';
+import { PACKED, Packing } from '../../device/protocol/packing.js';
 import { malformed } from '../../device/service/parse.js';
+import { ZLIB_DEFLATE } from '../../net/zlib-deflate.js';
 import { Connection, type Connections, type Transport } from './connections.js';
 import { LINGER_MS } from './limits.js';
 
-// Compression would keep about 300 kB for each connection.
+// The WebSocket's own compression would keep about 300 kB for each connection, and a browser would compress its token too.
 const UPGRADER = new WebSocketServer({
   noServer: true,
   clientTracking: false,
@@ -21,7 +23,10 @@ export function acceptSocket(all: Connections, request: IncomingMessage, raw: Du
 
 class SocketTransport implements Transport {
   readonly #socket: WebSocket;
+  readonly #raw: Duplex;
   readonly #connection: Connection;
+  /** Null unless the device has asked for it. */
+  readonly #packing: Packing | null;
   /** The bytes received since the last complete message. */
   #incoming = 0;
   #isFirst = true;
@@ -29,6 +34,8 @@ class SocketTransport implements Transport {
 
   constructor(all: Connections, socket: WebSocket, raw: Duplex, request: IncomingMessage) {
     this.#socket = socket;
+    this.#raw = raw;
+    this.#packing = new URLSearchParams(request.url?.split('?')[1]).has(PACKED) ? new Packing(ZLIB_DEFLATE) : null;
     const connection = new Connection(all, this, request);
     this.#connection = connection;
     raw.prependListener('data', (chunk: Buffer) => {
@@ -37,8 +44,10 @@ class SocketTransport implements Transport {
     });
     socket.on('message', (data, isBinary) => {
       this.#incoming = 0;
-      if (isBinary) connection.fail(malformed('the message is binary, not text'));
-      else this.#receive(data.toString());
+      const packing = this.#packing;
+      if (!isBinary) this.#receive(data.toString());
+      else if (packing !== null) connection.receivePacked(() => packing.unpack(data as Buffer));
+      else connection.fail(malformed('the message is binary, not text'));
       this.#account();
     });
     // The library has sent a close frame with the reason, such as 1009 for an oversized message.
@@ -50,8 +59,16 @@ class SocketTransport implements Transport {
   }
 
   send(text: string): void {
-    this.#socket.send(text, this.#account);
+    const raw = this.#raw;
+    // Messages of one turn share a packet, such as the reply to a push and its state.
+    raw.cork();
+    process.nextTick(() => raw.uncork());
+    this.#socket.send(this.#packing?.pack(text) ?? text, this.#account);
     this.#account();
+  }
+
+  packedRatio(): number {
+    return this.#packing?.ratio ?? 1;
   }
 
   close(): void {
@@ -67,7 +84,7 @@ class SocketTransport implements Transport {
   #receive(text: string): void {
     const isProbe = this.#isFirst && text === '';
     this.#isFirst = false;
-    if (isProbe) this.send('');
+    if (isProbe) this.#socket.send('');
     else this.#connection.receive(text);
   }
 

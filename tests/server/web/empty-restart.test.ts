@@ -2,9 +2,8 @@ import { rmSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { json } from '../../../src/client/session/json-codec.js';
-import { dialWith } from '../../../src/device/transport.js';
 import { memoryStorage } from '../../device/memory-storage.js';
-import { deviceAt, eventually, scratch, webReplica } from './site.js';
+import { deviceAt, dialWith, eventually, scratch, webReplica } from './site.js';
 
 const authorize = ({ user }) => ({ user, write: [''] });
 const portOf = (replica) => Number(new URL(replica.web).port);

@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { dialWith } from '../../../src/device/transport.js';
 import { OriginPolicy } from '../../../src/server/web/origins.js';
-import { call, deviceAt, eventually, JWT, socketTo, tokenOf, webReplica } from './site.js';
+import { call, deviceAt, dialWith, eventually, JWT, socketTo, tokenOf, webReplica } from './site.js';
 
 const allows = (policy, headers, socket = {}) =>
   policy.refusalOf({

@@ -2,8 +2,7 @@ import { once } from 'node:events';
 import { Agent } from 'node:http';
 import { describe, expect, test } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
-import { dialWith } from '../../../src/device/transport.js';
-import { call, deviceAt, eventually, hello, httpServer, socketTo, webReplica } from './site.js';
+import { call, deviceAt, dialWith, eventually, hello, httpServer, socketTo, webReplica } from './site.js';
 
 const authorize = ({ token }) => token === 'good' && { user: 'ana', write: ['ana/'] };
 

@@ -8,11 +8,16 @@ import { onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { dial as nodeDial } from '../../../src/device/node/dial.js';
 import { openOn } from '../../../src/device/open.js';
+import { PORTABLE_DEFLATE } from '../../../src/device/portable-deflate.js';
+import { dialWith as dialOn } from '../../../src/device/transport.js';
 import { openReplica } from '../../../src/server/library.js';
 import { memoryStorage } from '../../device/memory-storage.js';
 
 export const SECRET = 'a secret of at least thirty-two bytes';
 export const JWT = { secret: SECRET, read: ['menu/'], write: ['user/{sub}/'] };
+
+/** The transport of a page. */
+export const dialWith = (WebSocket, fetch) => dialOn(WebSocket, fetch, PORTABLE_DEFLATE);
 
 export const eventually = (check) => vi.waitFor(check, { timeout: 60_000, interval: 10 });
 

@@ -3,9 +3,8 @@ import { connect } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { PING_MS, PING_SLOT_MS } from '../../../src/device/protocol/limits.js';
-import { dialWith } from '../../../src/device/transport.js';
 import { POLL_HOLD_MS } from '../../../src/server/web/limits.js';
-import { call, deviceAt, eventually, hello, httpServer, webReplica } from './site.js';
+import { call, deviceAt, dialWith, eventually, hello, httpServer, webReplica } from './site.js';
 
 /** A reverse proxy that buffers whole responses. `mode` says what it does to WebSockets, and `spoil` may alter a response. */
 async function proxyTo(target, mode) {
@@ -60,11 +59,15 @@ test('each write counts once when responses are lost or cut off', async () => {
   const replica = await webReplica();
   const proxy = await proxyTo(replica.web, 'blocks');
   const faults = [() => null, (body) => body.slice(0, -5), () => ''];
-  proxy.spoil = (_, body) => (body.includes('"pushed"') && faults.length > 0 ? faults.pop()(body) : body);
   const device = await deviceAt(proxy.url);
   let count = 0;
-  for (; faults.length > 0; count++) await (await device.counters('').increment('n')).accepted();
-  await device.synced();
+  for (await device.synced(); faults.length > 0; count++) {
+    // The next response with messages has the reply to the push.
+    const left = faults.length;
+    proxy.spoil = (url, body) => (url.endsWith('/poll') && faults.length === left ? faults.pop()(body) : body);
+    await device.counters('').increment('n');
+    await device.synced();
+  }
   expect([await replica.stored('n'), await device.counters('').get('n')]).toEqual([`${count}`, count]);
 });
 

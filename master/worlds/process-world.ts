@@ -117,11 +117,11 @@ export class ProcessWorld implements World {
       const advice = 'Run the script with --web, or with --world simulated.';
       throw new BaristaError('ERR_OPTION', 'the replicas have no web port for devices', { advice });
     }
-    const [{ dial }, { procedures }] = await Promise.all([
+    const [{ dialThrough }, { procedures }] = await Promise.all([
       import('../../src/device/node/dial.js'),
       checkedProcedures(procedureFiles, (message) => this.#errors.warn(message)),
     ]);
-    this.#dial = dial;
+    this.#dial = (server, events) => dialThrough(undefined)(server, events);
     return { clock: systemClock, timers: systemTimers, procedures };
   }
 

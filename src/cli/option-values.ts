@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { type Address, parseAddress } from '../base/address.js';
+import { type Address, parseAddress, parseRemoteAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { parseChoices } from '../base/choice-list.js';
 import { parseDuration } from '../base/duration.js';
@@ -267,9 +267,9 @@ export function singleAddress(text: string): Address {
   throw new InvalidArgumentError('Expected HOST:PORT, such as 127.0.0.1:7070 or [::1]:7070.');
 }
 
-/** Returns the address; null if the text is not `HOST:PORT`. */
+/** Returns the address; null if the text is neither `HOST:PORT` nor a `wss://` URL. */
 function addressOf(text: string): Address | null {
-  const address = parseAddress(text);
+  const address = parseRemoteAddress(text);
   return address === null ? null : { host: address.host, port: port(`${address.port}`) };
 }
 

@@ -20,6 +20,7 @@ import type { SimRequest } from './lab/sim-request.js';
 import { withNearestFile } from './nearest-file.js';
 import { addOldOptions, withCurrentName } from './old-names.js';
 import { addPlaygroundCommand, type PlaygroundRequest } from './playground/playground-command.js';
+import { addCommandNetwork } from './proxy-option.js';
 import { addRepetitionRules } from './repeated-options.js';
 import { addClusterCommand, type ClusterRequest } from './server/cluster-command.js';
 import type { FileSetting } from './server/config-file.js';
@@ -129,6 +130,7 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
   const isOffline = words[0] === 'certs' && !words.includes('renew') && !words.includes('revoke');
   const [env, readFile] = isOffline ? [{}, () => []] : [process.env, await fileReader(words)];
   addSettings(program, env, readFile, (text) => screen.out(text));
+  addCommandNetwork(program);
   addRepetitionRules(program, (text) => screen.error(text));
   if (words[0] === 'help' && Object.hasOwn(HELP_TOPICS, words[1] ?? '')) {
     const { topicHelp } = await import('./lab/script-help.js');

@@ -1,7 +1,11 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-import { parseAddress } from '../base/address.js';
+
+import { isWebAddress, parseRemoteAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError, type ErrorCode } from '../base/errors.js';
+import { StepError } from '../base/step-error.js';
+import { LOOKUP_MS_MAX } from '../net/limits.js';
+import { HttpProxy } from '../net/proxy.js';
 import { secureDialer } from '../net/secure-dialer.js';
 import { type ClientTlsOptions, TLS_OPTIONS } from '../net/tls/options.js';
 import type { Bundles } from './bundle/library.js';
@@ -16,12 +20,12 @@ import type { Sessions } from './session/session.js';
 
 export interface ConnectOptions {
   /**
-   * The replicas, each as `host:port`, at most 256. The client uses the available one with the lowest round-trip time.
+   * The replicas, each as `host:port` or as a `wss://` URL, at most 256. The client uses the available one with the lowest round-trip time.
    */
   readonly endpoints: readonly string[];
   /** The cluster that the replicas must belong to. Default: the cluster of the first replica to respond. */
   readonly cluster?: string;
-  /** The connection timeout in milliseconds: one replica must respond within it. Default: 10,000. */
+  /** The connection timeout in milliseconds: one replica must respond within it. Default: 10,000, and 30,000 more for a slow lookup. */
   readonly timeoutMs?: number;
   /**
    * Milliseconds without a response before the client tries the next replica, or reconnects to the same one. A response
@@ -33,6 +37,11 @@ export interface ConnectOptions {
    * user's `token`, it also authenticates itself. Default: no TLS.
    */
   readonly tls?: ClientTlsOptions;
+  /**
+   * An HTTP proxy, as `http://user:password@host:port`, or `env` for that of HTTPS_PROXY and NO_PROXY. Hosts on the local
+   * network are reached directly. Default: none.
+   */
+  readonly proxy?: string | undefined;
   readonly signal?: AbortSignal;
 }
 
@@ -42,6 +51,7 @@ const CONNECT_OPTIONS: OptionNames<ConnectOptions> = {
   timeoutMs: true,
   attemptMs: true,
   tls: true,
+  proxy: true,
   signal: true,
 };
 
@@ -95,7 +105,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     );
   }
   const addresses = endpoints.map((text) => {
-    const address = parseAddress(`${text}`);
+    const address = parseRemoteAddress(`${text}`);
     if (address !== null && address.port >= 1 && address.port <= 65_535) return address;
     throw new BaristaError('ERR_OPTION', `an endpoint must be host:port, not ${JSON.stringify(text)}`);
   });
@@ -105,9 +115,16 @@ export async function connect(options: ConnectOptions): Promise<Client> {
   const deadline = new Deadline(options.timeoutMs ?? CONNECT_MS, options.signal);
   if (options.tls !== undefined) checkOptions(options.tls, { ...TLS_OPTIONS, token: true }, 'the option tls');
   const secure = secureDialer(options.tls);
-  const pool = new EndpointPool({ addresses, secure, cluster: cluster ?? null, attemptMs });
+  const onWeb = addresses.find(isWebAddress);
+  if (onWeb !== undefined && secure === undefined) throw (await import('../net/tunnel.js')).needsCertificates(onWeb);
+  const proxy = HttpProxy.of(options.proxy);
+  const pool = new EndpointPool({ addresses, secure, proxy, cluster: cluster ?? null, attemptMs });
   try {
-    await pool.open(deadline);
+    await pool.open(deadline).catch((thrown: BaristaError) => {
+      const isLookingUp = thrown.code === 'ERR_TIMEOUT' && StepError.stepOf(thrown) === 'lookup';
+      if (!isLookingUp || options.timeoutMs !== undefined) throw thrown;
+      return pool.open(new Deadline(LOOKUP_MS_MAX, options.signal));
+    });
   } catch (thrown) {
     pool.close();
     throw thrown;

@@ -10,8 +10,9 @@ import type { ClusterTerms } from '../kv/core/messages/messages.js';
 import type { HoldsReply } from '../kv/core/messages/read.js';
 import { VersionVector } from '../kv/core/model/version-vector.js';
 import { acceptTimeSpan, type ClockKind } from '../kv/core/time/clock.js';
+import type { HttpProxy } from '../net/proxy.js';
 import type { SecureDialer } from '../net/secure-dialer.js';
-import { ReplicaConnection } from '../rpc/client.js';
+import { ReplicaConnection, type ReplicaConnectionOptions } from '../rpc/client.js';
 import { RestoreWatch } from './group/fencing.js';
 import { AHEAD_MS_MAX, MEASURE_MS } from './limits.js';
 import { onAbort } from './on-abort.js';
@@ -24,6 +25,7 @@ interface PoolOptions {
   readonly addresses: readonly Address[];
   /** Undefined for connections without TLS. */
   readonly secure: SecureDialer | undefined;
+  readonly proxy?: HttpProxy | undefined;
   /** The cluster that the replicas must belong to; null adopts that of the first replica to respond. */
   readonly cluster: string | null;
   readonly attemptMs: number;
@@ -37,20 +39,21 @@ export class EndpointPool implements Route {
   /** Callbacks that wake the calls waiting for an available replica. */
   readonly #sleepers = new Set<() => void>();
   #closed = false;
+  #isMeasuring = false;
   #retryWindowMs = Number.POSITIVE_INFINITY;
   #cluster: string | null;
   #clock: ClockKind = 'logical';
   #highestAcceptTime = 0;
   readonly #inFlight = { watches: 0, calls: 0 };
 
-  constructor({ addresses, secure, cluster, attemptMs }: PoolOptions) {
+  constructor({ addresses, secure, proxy, cluster, attemptMs }: PoolOptions) {
     this.#attemptMs = attemptMs;
     this.#cluster = cluster;
     this.endpoints = addresses.map(
       (address) =>
         new Endpoint(
-          address,
-          secure,
+          // Another replica may serve a call while a lookup is slow.
+          { address, secure, proxy, ...(addresses.length > 1 && { awaitsLookups: false }) },
           attemptMs,
           (terms) => this.#onSettings(terms),
           (acceptTime) => this.hear(acceptTime),
@@ -88,7 +91,8 @@ export class EndpointPool implements Route {
 
   /** Resolves when any replica has responded. At the deadline it rejects with the cause. */
   async open(deadline: Deadline): Promise<void> {
-    for (const endpoint of this.endpoints) void endpoint.measure();
+    if (!this.#isMeasuring) for (const endpoint of this.endpoints) void endpoint.measure();
+    this.#isMeasuring = true;
     while (!this.endpoints.some(({ id }) => id !== null)) {
       // Waiting is pointless if every replica denies access.
       const [refusal] = this.endpoints.map(({ lastError }) => lastError);
@@ -258,16 +262,15 @@ class Endpoint {
    * is called after each `measure`, successful or not.
    */
   constructor(
-    address: Address,
-    secure: SecureDialer | undefined,
+    route: ReplicaConnectionOptions,
     attemptMs: number,
     onSettings: (terms: ClusterTerms) => void,
     hear: (acceptTime: number) => void,
     onMeasured: (endpoint: Endpoint) => void,
   ) {
-    this.address = address;
-    this.connection = new ReplicaConnection({ address, secure });
-    this.bulk = new ReplicaConnection({ address, secure });
+    this.address = route.address;
+    this.connection = new ReplicaConnection(route);
+    this.bulk = new ReplicaConnection(route);
     this.#attemptMs = attemptMs;
     this.#onSettings = onSettings;
     this.#onAcceptTime = hear;

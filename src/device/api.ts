@@ -37,6 +37,8 @@ export interface DeviceOptions {
   readonly attachments?: AttachmentSupport;
   /** In Node.js, the directory of the storage. It is created if it is missing. */
   readonly dataDir?: string;
+  /** In Node.js, an HTTP proxy for servers beyond the local network: `http://user:password@host:port`, or `env` for HTTPS_PROXY. */
+  readonly proxy?: string | undefined;
   /** Another storage than the platform's. It must hold the data of this name and user only. */
   readonly storage?: DeviceStorage;
 }

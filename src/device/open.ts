@@ -20,6 +20,8 @@ import { queriesOf } from './query-source.js';
 /** What differs between browsers and Node.js. */
 export interface Platform {
   readonly dial: Dial;
+  /** Carries the content of attachments, unless the environment does. Absent: the global `fetch`. */
+  readonly fetch?: ContentFetch;
   /** Opens the storage of a name and user. It is not called if the options have a storage. */
   openStorage(name: string, user: string, options: DeviceOptions): Promise<DeviceStorage>;
   /** Makes the device sync, or elects the tab that does. It releases its resources on the core's event `closed`. */
@@ -43,6 +45,7 @@ const OPTIONS: OptionNames<DeviceOptions> = {
   procedures: true,
   attachments: true,
   dataDir: true,
+  proxy: true,
   storage: true,
 };
 
@@ -127,7 +130,7 @@ export async function openOn(platform: Platform, options: DeviceOptions): Promis
   try {
     await promised((done) => core.follow('open', follow, done));
     queriesOf(core, storage.blobs);
-    const parts = { ...environment, core, device, servers, credentials, blobs, budget };
+    const parts = { fetch: platform.fetch, ...environment, core, device, servers, credentials, blobs, budget };
     if (attachments !== undefined) await device.startAttachments((changed) => attachments.start({ ...parts, changed }));
     platform.start(device, name, options);
     opened = device;

@@ -15,11 +15,15 @@ export function keepAlive(webSocket: WebSocket, socket: Socket, call: (() => num
   let wholeBytes = bytesRead;
   let lastCall: number | null = null;
   let silentMs = 0;
-  for (const event of ['message', 'ping']) {
+  for (const event of ['message', 'ping', 'pong']) {
     webSocket.on(event, () => {
       wholeBytes = socket.bytesRead;
     });
   }
+  // The other side tells a dead connection from a slow one by these answers. Its regular pings have no payload.
+  webSocket.on('ping', (payload) => {
+    if (payload.length > 0 && webSocket.bufferedAmount === 0) webSocket.pong(payload);
+  });
 
   const timer = setInterval(() => {
     const current = call === null ? 0 : call();

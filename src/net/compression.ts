@@ -3,17 +3,6 @@ import { isError } from '../base/errors.js';
 import { malformed } from './field-error.js';
 import { DEFLATED_BYTES_MIN, FRAME_BYTES_MAX } from './limits.js';
 
-/** When to compress batches for peers that support it. Over loopback, compression costs more than it saves. */
-export type CompressReplies = 'always' | 'never' | 'unless-loopback';
-
-export function isLoopback(address: string | undefined): boolean {
-  return address !== undefined && /^(?:::1|(?:::ffff:)?127\.[\d.]+)$/u.test(address);
-}
-
-export function compressesFor(address: string | undefined, when: CompressReplies = 'unless-loopback'): boolean {
-  return when === 'always' || (when === 'unless-loopback' && !isLoopback(address));
-}
-
 /** The compression level. Higher levels take several times as long and save only a few percent more. */
 const LEVEL = 1;
 

@@ -1,8 +1,19 @@
 import http, { type ClientRequestArgs, type IncomingMessage } from 'node:http';
 import https from 'node:https';
-import { isIP, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { type ConnectionOptions, connect } from 'node:tls';
+import type { Address } from '../base/address.js';
+import { DialError } from '../base/dial-error.js';
+import { BaristaError, isError, messageOf } from '../base/errors.js';
+import { systemCodeOf } from '../base/file-error.js';
+import type { Done } from '../base/outcome.js';
+import { STEP_ADVICE, type Step, StepError } from '../base/step-error.js';
+import { noteCarrier } from './carrier.js';
 import { dial } from './dial.js';
+import { reach, secureForWeb, tlsReasonOf } from './dial-proxy.js';
+import type { HttpProxy } from './proxy.js';
+import { serverNameOf } from './server-name.js';
+import { closeProbe, type Probe, probeOf } from './silence-watch.js';
 
 /*
  * Lets HTTP and WebSocket clients connect with `dial`. Node.js abandons each address of a host but the last after 250 or
@@ -15,11 +26,15 @@ type Connector = NonNullable<ClientRequestArgs['createConnection']>;
 /** How long an idle connection is kept. */
 const IDLE_MS = 4_000;
 
-/** Returns the option `createConnection` for a request. `signal` cancels the attempt to connect. */
-export function connector(isSecure: boolean, signal?: AbortSignal): Connector {
+/**
+ * Returns the option `createConnection` for a request. `signal` cancels the attempt to connect. The request's `timeout`
+ * applies to each step but a lookup and a proxy's answer, which have their own.
+ */
+export function connector(isSecure: boolean, signal?: AbortSignal, proxy?: HttpProxy): Connector {
   return (options, created) => {
     const { timeout } = options;
-    const host = options.host as string;
+    const address = { host: options.host as string, port: Number(options.port) };
+    let timer: NodeJS.Timeout | undefined;
     const end = (error: unknown, socket?: Socket): void => {
       cancel();
       clearTimeout(timer);
@@ -27,30 +42,68 @@ export function connector(isSecure: boolean, signal?: AbortSignal): Connector {
       created(error as Error | null, socket as Socket);
     };
     const abort = (): void => end(signal?.reason);
-    const cancel = dial({ host, port: Number(options.port) }, (outcome) => {
-      if (!outcome.ok) return end(outcome.error.cause);
-      let socket = outcome.value;
+    const onStep = (step: Step): void => {
+      clearTimeout(timer);
+      if (timeout === undefined || step !== 'connection') return;
+      timer = setTimeout(() => end(new DialError(address, step, 'the connection timed out')), timeout);
+    };
+    const connected: Done<Socket> = (outcome) => {
+      if (!outcome.ok) return end(outcome.error);
+      const carrier = outcome.value;
+      let socket = carrier;
       try {
-        const servername = isIP(host) === 0 ? host : '';
+        const servername = serverNameOf(address.host);
         if (isSecure) socket = connect({ ...(options as ConnectionOptions), servername, socket });
       } catch (thrown) {
         // A key or a certificate is invalid.
         socket.destroy();
         return end(thrown);
       }
+      if (isSecure) noteCarrier(socket, carrier);
       end(null, socket.setTimeout(timeout ?? 0));
-    });
-    const timer = timeout === undefined ? undefined : setTimeout(end, timeout, new Error('the connection timed out'));
+    };
+    const cancel = dial(address, connected, { proxy, onStep });
     signal?.addEventListener('abort', abort);
     return undefined;
   };
+}
+
+/** A probe of a web server. Its certificate does not matter, since nothing is sent. */
+export function webProbeOf(address: Address, isSecure: boolean, proxy: HttpProxy | undefined): Probe {
+  if (!isSecure) return probeOf(address, { proxy });
+  return (answered, onStep) => {
+    const attempt = new AbortController();
+    const parts = { name: address, signal: attempt.signal, onStep };
+    void reach(address, proxy, parts)
+      .then((carrier) => secureForWeb(carrier, address, parts))
+      .then(closeProbe, () => undefined)
+      .then(() => attempt.signal.aborted || answered());
+    return () => attempt.abort();
+  };
+}
+
+/** Names the step at which a request to a web server has failed, from an error of `dial`, `fetch` or `ws`. */
+export function webFailureOf(thrown: unknown): { readonly step: Step; readonly why: string; readonly advice: string } {
+  // The `fetch` of Node.js has the reason in the cause.
+  const cause = isError(thrown) && !(thrown instanceof BaristaError) ? (thrown.cause ?? thrown) : thrown;
+  const step = StepError.stepOf(cause) ?? stepOfSystemError(cause);
+  const why = cause instanceof DialError ? cause.why : tlsReasonOf(cause) || systemCodeOf(cause);
+  return { step, why, advice: cause instanceof DialError && step === 'proxy' ? cause.advice : STEP_ADVICE[step] };
+}
+
+function stepOfSystemError(cause: unknown): Step {
+  const [code, syscall] = [systemCodeOf(cause), isError(cause) && 'syscall' in cause ? cause.syscall : null];
+  if (syscall === 'getaddrinfo') return 'lookup';
+  if (syscall === 'connect' || cause instanceof AggregateError || code === 'UND_ERR_CONNECT_TIMEOUT')
+    return 'connection';
+  return /certificate|SSL routines|TLS/i.test(messageOf(cause)) ? 'tls' : 'transfer';
 }
 
 /** The part of `fetch`'s options that `dialedFetch` supports. */
 export interface HttpRequest {
   readonly method?: string;
   readonly headers?: Headers | Record<string, string>;
-  readonly body?: string;
+  readonly body?: string | Uint8Array;
   readonly signal: AbortSignal;
 }
 
@@ -61,19 +114,33 @@ const POOLED = {
   createConnection: (({ connector, timeout: _, ...options }: AgentRequest, created) =>
     connector(options, created)) as Connector,
 };
-const PLAIN = Object.assign(new http.Agent({ keepAlive: true, timeout: IDLE_MS }), POOLED);
-const SECURE = Object.assign(new https.Agent({ keepAlive: true, timeout: IDLE_MS }), POOLED);
 
-/** A `fetch` that connects with `dial`. It uses no proxy, and follows no redirect. */
-export async function dialedFetch(url: URL, { method, headers, body, signal }: HttpRequest): Promise<Response> {
+/** The pools of connections, by the proxy that they lead through. */
+const AGENTS = new WeakMap<object, { readonly plain: http.Agent; readonly secure: https.Agent }>();
+
+function agentOf(isSecure: boolean, proxy: HttpProxy | undefined): http.Agent {
+  const agents = AGENTS.get(proxy ?? POOLED) ?? {
+    plain: Object.assign(new http.Agent({ keepAlive: true, timeout: IDLE_MS }), POOLED),
+    secure: Object.assign(new https.Agent({ keepAlive: true, timeout: IDLE_MS }), POOLED),
+  };
+  AGENTS.set(proxy ?? POOLED, agents);
+  return isSecure ? agents.secure : agents.plain;
+}
+
+/** A `fetch` that connects with `dial`. It follows no redirect. */
+export async function dialedFetch(
+  url: URL,
+  { method, headers, body, signal }: HttpRequest,
+  proxy?: HttpProxy,
+): Promise<Response> {
   signal.throwIfAborted();
   const isSecure = url.protocol === 'https:';
   const options: AgentRequest = {
     method,
     headers: Object.fromEntries(new Headers(headers)),
     signal,
-    agent: isSecure ? SECURE : PLAIN,
-    connector: connector(isSecure, signal),
+    agent: agentOf(isSecure, proxy),
+    connector: connector(isSecure, signal, proxy),
   };
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     (isSecure ? https : http).request(url, options, resolve).on('error', reject).end(body);

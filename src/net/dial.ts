@@ -1,132 +1,38 @@
-import dns from 'node:dns';
-import { connect, isIP, type OnReadOpts, type Socket } from 'node:net';
-import type { TLSSocket } from 'node:tls';
-import { type Address, formatAddress } from '../base/address.js';
-import { DialError } from '../base/dial-error.js';
-import { isError, messageOf } from '../base/errors.js';
-import { systemCodeOf } from '../base/file-error.js';
+import type { Socket } from 'node:net';
+import { type Address, isWebAddress } from '../base/address.js';
+import { toBaristaError } from '../base/errors.js';
 import { type Done, fail, succeed } from '../base/outcome.js';
-import { DESCRIPTORS, NO_DESCRIPTORS } from './descriptors.js';
-import { NEXT_ADDRESS_MS } from './limits.js';
-import type { SecureDialer } from './secure-dialer.js';
+import { dialTcp, type TcpOptions } from './dial-tcp.js';
+import type { HttpProxy } from './proxy.js';
 
-export interface DialOptions {
-  /** Creates the buffer that a socket reads into. */
-  readonly onread?: () => OnReadOpts;
-  /** Secures the connection; absent: plain TCP. */
-  readonly secure?: SecureDialer | undefined;
-  /** The replica id that the server's certificate must name; absent: any. */
-  readonly expects?: string | undefined;
-  /** True to fail instead of taking a descriptor that the disk needs. A replica may have thousands of links. */
-  readonly isBudgeted?: boolean | undefined;
-  /** Called when TCP has connected. A handshake may follow. */
-  readonly onReached?: () => void;
+export interface DialOptions extends TcpOptions {
+  /** The proxy for hosts beyond the local network; absent: none. */
+  readonly proxy?: HttpProxy | undefined;
 }
 
 /**
- * Connects to whichever address of a host responds first (Happy Eyeballs). Each address is tried shortly after the
- * previous one, or as soon as that is refused, and all attempts continue. So neither a slow link nor a dead address
- * makes the host unreachable. Completes once, asynchronously, with a socket without listeners, or with the errors of
- * all addresses. The returned function cancels the attempt without calling `done`.
+ * Connects to a server: directly, or through a proxy, a WebSocket or both. Completes once, asynchronously, with a socket
+ * or a `StepError`. The returned function cancels the attempt without calling `done`.
  */
 export function dial(address: Address, done: Done<Socket>, options: DialOptions = {}): () => void {
-  const { onread, secure, expects = null, onReached } = options;
-  const { host, port } = address;
-  const attempts = new Set<Socket>();
-  const reasons = new Set<string>();
-  let addresses: readonly string[] = [];
-  let next = 0;
-  let timer: NodeJS.Timeout | null = null;
+  if (options.proxy === undefined && !isWebAddress(address)) return dialTcp(address, done, options);
+  const attempt = new AbortController();
+  const { signal } = attempt;
   let isOver = false;
-
-  const end = (): void => {
+  const end: Done<Socket> = (outcome) => {
+    if (isOver) return;
     isOver = true;
-    if (timer !== null) clearTimeout(timer);
-    for (const socket of attempts) socket.destroy();
+    if (!outcome.ok) attempt.abort();
+    done(outcome);
   };
-  const failed = (cause: unknown): void => {
-    if (isOver) return;
-    reasons.add(reasonOf(cause, addresses.length > 1));
-    if (next < addresses.length) return tryNext();
-    if (attempts.size > 0) return;
-    end();
-    const message = `cannot connect to ${formatAddress(address)}: ${[...reasons].join('; ')}`;
-    done(fail(new DialError(address, message, cause)));
-  };
-  const tryNext = (): void => {
-    if (timer !== null) clearTimeout(timer);
-    const at = addresses[next++];
-    if (isOver || at === undefined) return;
-    if (options.isBudgeted === true && !DESCRIPTORS.grant('replica')) return failed(new Error(NO_DESCRIPTORS));
-    timer = setTimeout(tryNext, NEXT_ADDRESS_MS);
-    const to = { host: at, port, noDelay: true, ...(onread === undefined ? {} : { onread: onread() }) };
-    const socket = secure === undefined ? connect(to) : secure.connect(to, address);
-    attempts.add(socket);
-    const onError = (cause: Error): void => {
-      attempts.delete(socket);
-      failed(cause);
-    };
-    socket.on('error', onError);
-    socket.once('connect', () => {
-      attempts.delete(socket);
-      end();
-      socket.off('error', onError);
-      onReached?.();
-      if (secure === undefined) return done(succeed(socket));
-      // Only one address goes through a handshake, which costs a slow link more than the connection.
-      attempts.add(socket);
-      secure.handshake(socket as TLSSocket, address, expects, (outcome) => {
-        if (attempts.delete(socket)) done(outcome);
-      });
-    });
-  };
-  const begin = (found: readonly string[]): void => {
-    if (isOver) return;
-    // The handshake would refuse it too, but callers retry often.
-    const refusal = secure?.refusalOf(expects) ?? null;
-    if (refusal !== null) {
-      end();
-      return done(fail(refusal));
-    }
-    addresses = found;
-    try {
-      tryNext();
-    } catch (thrown) {
-      // The port is not valid.
-      next = addresses.length;
-      failed(thrown);
-    }
-  };
-
-  if (isIP(host) !== 0) process.nextTick(begin, [host]);
-  else {
-    dns.lookup(host, { all: true }, (error, found) => {
-      if (error === null) begin(found.map((one) => one.address));
-      else failed(error);
-    });
-  }
+  import('./tunnel.js')
+    .then(({ openTunnel }) => openTunnel(address, options, signal))
+    .then(
+      (socket) => end(succeed(socket)),
+      (thrown: unknown) => end(fail(toBaristaError(thrown, 'ERR_CONN'))),
+    );
   return () => {
-    end();
-    attempts.clear();
+    if (!isOver) attempt.abort();
+    isOver = true;
   };
-}
-/** Describes a connection failure. If `names` is true, the text includes the address. */
-function reasonOf(cause: unknown, names: boolean): string {
-  const address = isError(cause) && 'address' in cause ? String(cause.address) : '';
-  const where = names ? ` at ${address}` : '';
-  switch (systemCodeOf(cause)) {
-    case 'ECONNREFUSED':
-      return `connection refused${where}`;
-    case 'ENOTFOUND':
-      return 'unknown host';
-    case 'EAI_AGAIN':
-      return 'temporary DNS failure';
-    case 'EHOSTUNREACH':
-    case 'ENETUNREACH':
-      return `no route to host${where}`;
-    case 'ETIMEDOUT':
-      return `connection timed out${where}`;
-    default:
-      return messageOf(cause);
-  }
 }

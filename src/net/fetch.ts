@@ -1,6 +1,6 @@
-import dns from 'node:dns';
 import { setTimeout as pause } from 'node:timers/promises';
 import { dialedFetch, type HttpRequest } from './dial-http.js';
+import { isLookupSlow, lookUp } from './lookup.js';
 
 /** How long `fetch` is tried alone. */
 const RIVAL_MS = 1_000;
@@ -11,7 +11,7 @@ const dialed = new Set<string>();
 /**
  * A `fetch` that also reaches a host with a dead address over a slow link. The global `fetch` comes first, because it has the
  * program's proxy and certificates, but it cannot be told how to connect. If it fails or is slow, and the host has several
- * addresses, `dialedFetch` races it. Only a request that `isRepeatable` is sent twice. The others follow the last winner.
+ * addresses or a slow lookup, `dialedFetch` races it. Only a request that `isRepeatable` is sent twice. The others follow the last winner.
  */
 export async function fetchFromAnyAddress(
   address: string | URL,
@@ -31,7 +31,7 @@ export async function fetchFromAnyAddress(
     const { signal } = rival;
     const failed = new Promise((resolve) => fetched.catch(resolve));
     await Promise.race([failed, pause(RIVAL_MS, null, { signal })]);
-    if (!(await hasSeveralAddresses(url.hostname))) throw new Error('the host has no other address');
+    if (!(await isWorthDialing(url.hostname, signal))) throw new Error('the host has no other address');
     const response = await dialedFetch(url, { ...init, signal });
     if (init.redirect !== 'manual' && response.headers.has('location')) throw new Error('only fetch follows redirects');
     return response;
@@ -50,6 +50,14 @@ export async function fetchFromAnyAddress(
   return winner.response;
 }
 
-function hasSeveralAddresses(host: string): Promise<boolean> {
-  return new Promise((resolve) => dns.lookup(host, { all: true }, (error, all) => resolve(!error && all.length > 1)));
+/** `fetch` repeats a slow lookup for each connection, and counts it against its limit for connecting. */
+function isWorthDialing(host: string, signal: AbortSignal): Promise<boolean> {
+  return new Promise((resolve) => {
+    signal.throwIfAborted();
+    const cancel = lookUp(host, (error, all) => resolve(error === null && (all.length > 1 || isLookupSlow(host))));
+    signal.addEventListener('abort', () => {
+      cancel();
+      resolve(false);
+    });
+  });
 }

@@ -332,7 +332,7 @@ export class AdaptiveTimeout {
 
   /** How long the connection has been inactive for this call; 0 if anything was received, even if not its reply. */
   silentMs(now: number, { sentAt }: Waiting): number {
-    const from = this.#idleFrom(sentAt);
+    const from = this.idleFrom(sentAt);
     return this.#receivedAt > from ? 0 : now - from;
   }
 
@@ -370,7 +370,7 @@ export class AdaptiveTimeout {
 
   /** The current deadline of a call. `large` is the total size of the large requests in flight. */
   deadlineOf({ sentAt, timeoutMs, isOfLink = false }: Waiting, large: number, reportsProgress: boolean): number {
-    const from = this.#idleFrom(sentAt);
+    const from = this.idleFrom(sentAt);
     const silenceMs = this.#idleLimitMs(timeoutMs, isOfLink);
     if (large === 0) return from + silenceMs;
     if (reportsProgress) return from + Math.max(silenceMs, 2 * PROGRESS_INTERVAL_MS);
@@ -378,9 +378,13 @@ export class AdaptiveTimeout {
   }
 
   /** The time from which inactivity counts. After a large message the link may pause once more. */
-  #idleFrom(sentAt: number): number {
-    const isMoving = this.#isReceiving || this.#isSending;
-    return Math.max(sentAt, this.#movedAt + (isMoving ? 0 : this.#pauseMs));
+  idleFrom(sentAt: number): number {
+    return Math.max(sentAt, this.#movedAt + (this.isMoving ? 0 : this.#pauseMs));
+  }
+
+  /** True in the middle of a large message. */
+  get isMoving(): boolean {
+    return this.#isReceiving || this.#isSending;
   }
 
   #idleLimitMs(timeoutMs: number, isOfLink: boolean): number {

@@ -91,6 +91,56 @@ export const PROGRESS_INTERVAL_MS = 500;
 /** How long one address of a host is tried alone before the next one is tried too. */
 export const NEXT_ADDRESS_MS = 250;
 
+/** How long a caller waits for the lookup of a name, or for a proxy, which looks it up too. */
+export const LOOKUP_MS_MAX = 30_000;
+
+/** The answer of a lookup that takes longer than this is kept: for how long, and for how many names. */
+export const QUICK_LOOKUP_MS_MAX = 1_000;
+export const LOOKUP_KEPT_MS = 60_000;
+export const LOOKUPS_KEPT_MAX = 4_096;
+
+/** How long a private address beyond this machine's subnets is tried directly, before the proxy is asked. */
+export const DIRECT_ATTEMPT_MS = 1_000;
+
+/** The largest message of a WebSocket that carries a link. */
+export const LINK_MESSAGE_BYTES_MAX = 64 * 1024;
+
+/** How long a link's attempt to connect continues after its calls have timed out, because a queue may delay it. */
+export const CONNECT_MS_MAX = 12_000;
+
+/**
+ * While data is in flight, a silent connection is pinged after the first time. After the second, another connection is
+ * tried. If that gets an answer, the silent one is closed after the third.
+ */
+export const PING_AFTER_MS = 5_000;
+export const PROBE_AFTER_MS = 10_000;
+export const DEAD_AFTER_MS = 13_000;
+export const SILENCE_TICK_MS = 1_000;
+
+/** After so many such cuts without a large message in between, only the timeouts of calls apply, for the given time. */
+export const FRUITLESS_CUTS_MAX = 2;
+export const CUTS_FORGOTTEN_MS = 300_000;
+
+/** The least silence that fails a call, as a multiple of its timeout: for a link, and in the middle of a large message. */
+export const LINK_PATIENCE = 10;
+export const TRANSFER_PATIENCE = 5;
+
+/** A link measures its distance with up to so many pings, which delay its first call by at most this time. */
+export const DISTANCE_PINGS_MAX = 4;
+export const DISTANCE_MS_MAX = 100;
+
+/**
+ * A near link is thin, and compressed, if large replies arrive more slowly than the first rate, or if batches and their
+ * replies take turns more slowly than the second. Each is measured over a window, and the verdict is kept for a while.
+ */
+export const THIN_ARRIVAL_BYTES_PER_MS = 16_000;
+export const THIN_EXCHANGE_BYTES_PER_MS = 1_000;
+export const SPEED_WINDOW_MS = 400;
+export const THIN_KEPT_MS = 30_000;
+
+/** The size of the fragments of a large message to a hub or from a device. The server confirms each. */
+export const FRAGMENT_BYTES = 8 * 1024;
+
 /** The speed of the slowest supported link. */
 export const SLOWEST_BYTES_PER_MS = 2;
 

@@ -1,18 +1,20 @@
 import type { X509Certificate } from 'node:crypto';
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
-import { type Address, formatAddress } from '../base/address.js';
+import { type Address, formatAddress, tcpAddressOf } from '../base/address.js';
 import { BaristaError, messageOf } from '../base/errors.js';
 import { systemCodeOf } from '../base/file-error.js';
 import { type Done, fail, succeed } from '../base/outcome.js';
+import { StepError } from '../base/step-error.js';
 import { CertifiedConnections } from './certified-connections.js';
 import { noteHandshake } from './frames.js';
+import { serverNameOf } from './server-name.js';
 import { isSameKey } from './tls/chain.js';
 import { CredentialFiles } from './tls/credential-files.js';
 import type { Credentials } from './tls/credentials.js';
 import { fileWarning, PROCESS_WARNINGS, trustWarnings } from './tls/expiry.js';
 import type { ClientTlsOptions } from './tls/options.js';
 import { subjectOf } from './tls/subject.js';
-import { checkServer } from './tls/trust.js';
+import { checkServer, isCertified } from './tls/trust.js';
 
 /** The maximum number of servers whose TLS sessions are cached. */
 const SESSIONS_MAX = 1024;
@@ -85,6 +87,7 @@ export class SecureDialer {
     const session = this.#sessions.get(formatAddress(address));
     const socket = connect({
       ...to,
+      servername: serverNameOf(tcpAddressOf(address).host),
       secureContext: credentials.context,
       // `handshake` verifies the certificate, to give a precise error. Nothing is sent before that.
       rejectUnauthorized: false,
@@ -115,11 +118,14 @@ export class SecureDialer {
         checkServer(socket, certificate, credentials, expects, Date.now());
       } catch (thrown) {
         if (!(thrown instanceof BaristaError)) throw thrown;
-        return end(thrown.told(`cannot connect to ${formatAddress(address)}: ${thrown.message}`));
+        // The right replica with an expired certificate stays so until an operator acts. A stranger may go at any time.
+        const step = isCertified(certificate, credentials, expects) ? 'admission' : 'tls';
+        const message = `cannot connect to ${formatAddress(address)}: ${thrown.message}`;
+        return end(new StepError(step, thrown.code, message, { cause: thrown }));
       }
-      const refusal =
-        this.#files.keys.refusalOf(certificate as X509Certificate, credentials.own) ??
-        this.#admit(socket, certificate as X509Certificate);
+      const revoked = this.#files.keys.refusalOf(certificate as X509Certificate, credentials.own);
+      if (revoked !== null) return end(new StepError('tls', revoked.code, revoked.message, { cause: revoked }));
+      const refusal = this.#admit(socket, certificate as X509Certificate);
       if (refusal !== null) return end(refusal);
       socket.off('error', onError).off('close', onClose);
       this.#certified.add(socket, certificate as X509Certificate, credentials);
@@ -172,15 +178,16 @@ function handshakeError(address: Address, cause: Error | null): BaristaError {
   const code = systemCodeOf(cause);
   const reason = cause === null ? '' : messageOf(cause);
   if (/protocol.version|unsupported.protocol/i.test(`${code} ${reason}`)) {
-    return new BaristaError('ERR_TLS', `${where} does not support TLS 1.3`, {
+    return new StepError('tls', 'ERR_TLS', `${where} does not support TLS 1.3`, {
       cause,
-      advice: 'Upgrade that server.',
+      advice: 'Check the address, and whether this network has a login page or a filter.',
     });
   }
   if (NOT_TLS.has(code)) {
-    const advice = 'Omit --tls-ca and --tls-cert (library: tls), or start that server with certificates.';
-    return new BaristaError('ERR_TLS', `${where} does not use TLS`, { cause, advice });
+    const advice =
+      'Check whether this network has a login page. If that server has no certificates, start it with some, or omit --tls-ca and --tls-cert (library: tls).';
+    return new StepError('tls', 'ERR_TLS', `${where} does not use TLS`, { cause, advice });
   }
   const message = `the connection to ${where} was lost during the TLS handshake${cause === null ? '' : `: ${reason}`}`;
-  return new BaristaError('ERR_CONN', message, { cause });
+  return new StepError('tls', 'ERR_CONN', message, { cause });
 }

@@ -5,6 +5,7 @@ import { BaristaError, messageOf } from '../base/errors.js';
 import { systemCodeOf } from '../base/file-error.js';
 import type { Log } from '../base/log.js';
 import type { Principal } from '../base/principal.js';
+import { carrierOf, noteCarrier } from './carrier.js';
 import { CertifiedConnections } from './certified-connections.js';
 import type { TableEntry } from './connection-table.js';
 import { noteHandshake } from './frames.js';
@@ -45,6 +46,8 @@ export interface SecureListenerParts {
 
 interface Handshake {
   readonly since: number;
+  /** The socket beneath a WebSocket; null for a direct connection. */
+  readonly carrier: Socket | null;
   credentials?: Credentials | undefined;
   settle(admitted: Admitted | null): void;
 }
@@ -67,27 +70,35 @@ export class SecureListener {
     this.#credentials = parts.files?.current();
     this.#certified = parts.files === null ? null : new CertifiedConnections(parts.files, parts.log);
     this.#identity = parts.identity?.current();
-    const protocols = parts.protocols === undefined ? {} : { ALPNProtocols: [...parts.protocols] };
-    this.#server = createServer({
+    this.#server = this.#createServer((socket) => this.#arrivals.get(nameOf(socket)));
+  }
+
+  #createServer(handshakeOf: (socket: TLSSocket) => Handshake | undefined): Server {
+    const { protocols, files, log } = this.#parts;
+    const server = createServer({
       ...this.#options(),
-      ...protocols,
-      requestCert: parts.files !== null,
+      ...(protocols === undefined ? {} : { ALPNProtocols: [...protocols] }),
+      requestCert: files !== null,
       rejectUnauthorized: false,
     });
-    this.#server.on('secureConnection', (socket) => {
-      const arrived = this.#arrivals.get(nameOf(socket));
+    server.on('secureConnection', (socket) => {
+      const arrived = handshakeOf(socket);
       if (arrived === undefined) return void socket.destroy();
+      if (arrived.carrier !== null) noteCarrier(socket, arrived.carrier);
       noteHandshake(socket, performance.now() - arrived.since);
       arrived.settle(this.#admitted(socket, arrived.credentials));
     });
-    this.#server.on('tlsClientError', (error, socket) => {
-      parts.log.warn({ code: 'ERR_TLS', peer: socket.remoteAddress ?? null }, failureOf(error));
-      this.#arrivals.get(nameOf(socket))?.settle(null);
+    server.on('tlsClientError', (error, socket) => {
+      log.warn({ code: 'ERR_TLS', peer: socket.remoteAddress ?? null }, failureOf(error));
+      handshakeOf(socket)?.settle(null);
     });
+    return server;
   }
 
+  /** `raw` is a TCP socket, or a stream that has a carrier. */
   accept(raw: Socket): Arrival {
     const { handshakeMsMax, onSettled } = this.#parts;
+    const carrier = carrierOf(raw) === raw ? null : carrierOf(raw);
     const name = nameOf(raw);
     let isSettled = false;
     const settle = (admitted: Admitted | null): void => {
@@ -102,13 +113,14 @@ export class SecureListener {
     const onClose = (): void => settle(null);
     const arrival = { isIdle: true, evict: onClose, close: onClose };
     const timer = setTimeout(onClose, handshakeMsMax).unref();
-    const handshake: Handshake = { since: performance.now(), settle };
-    this.#arrivals.set(name, handshake);
+    const handshake: Handshake = { since: performance.now(), carrier, settle };
+    if (carrier === null) this.#arrivals.set(name, handshake);
     raw.on('error', () => undefined).on('close', onClose);
     raw.once('data', (chunk: Buffer) => {
       raw.pause();
       raw.unshift(chunk);
       if (chunk[0] === HANDSHAKE) return this.#secure(raw, handshake);
+      if (carrier !== null) return settle(null);
       settle({ socket: raw, principal: { kind: 'nobody' }, refusal: plainRefusal(raw) });
       raw.resume();
     });
@@ -124,7 +136,11 @@ export class SecureListener {
       this.#server.setSecureContext(this.#options());
     }
     handshake.credentials = credentials;
-    this.#server.emit('connection', raw);
+    if (handshake.carrier === null) return void this.#server.emit('connection', raw);
+    // A stream has no addresses by which its TLS socket could be recognized, so it gets a server of its own.
+    const server = this.#createServer(() => handshake);
+    server.setTicketKeys(this.#server.getTicketKeys());
+    server.emit('connection', raw);
   }
 
   #options() {

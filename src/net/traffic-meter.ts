@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Traffic } from '../base/traffic.js';
+import { carrierOf } from './carrier.js';
 
 /** The payload of a full TCP segment on Ethernet, and the size of its TCP and IPv4 headers. */
 const SEGMENT_BYTES = 1_448;
@@ -32,9 +33,10 @@ export class TrafficMeter {
   watch(socket: Socket): () => void {
     let [sent, received] = [0, 0];
     const count = (): void => {
-      const own = (socket as { readonly _handle?: Handle | null })._handle;
+      let handle = (carrierOf(socket) as { readonly _handle?: Handle | null })._handle;
       // A TLS socket counts only plain text.
-      const { bytesWritten = 0, bytesRead = 0 } = own?._parent ?? own ?? {};
+      while (handle?._parent) handle = handle._parent;
+      const { bytesWritten = 0, bytesRead = 0 } = handle ?? {};
       this.#add(Math.max(bytesWritten - sent, 0), Math.max(bytesRead - received, 0));
       sent = Math.max(sent, bytesWritten);
       received = Math.max(received, bytesRead);

@@ -1,47 +1,55 @@
-import type { Socket } from 'node:net';
 import { type Address, formatAddress } from '../base/address.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../base/outcome.js';
-import { RingMap } from '../base/ring-map.js';
+import { type Step, StepError } from '../base/step-error.js';
 import type { Identity } from '../kv/core/messages/admin.js';
 import { Caller } from '../kv/core/messages/calls.js';
-import type { PullRequest } from '../kv/core/messages/messages.js';
 import type { KvOperation } from '../kv/machine/kv.js';
-import { type CompressReplies, compressesFor } from '../net/compression.js';
-import { type DialOptions, dial } from '../net/dial.js';
+import { COMMAND_NETWORK } from '../net/command-network.js';
 import { FieldError, malformed } from '../net/field-error.js';
-import { FrameHistory } from '../net/frame-history.js';
-import { AdaptiveTimeout, FrameSplitter, Outbound } from '../net/frames.js';
+import { AdaptiveTimeout } from '../net/frames.js';
 import {
-  BATCH_BYTES_MAX,
   CALLS_IN_FLIGHT_MAX,
-  EARLY_FLUSH_FRAMES,
+  CONNECT_MS_MAX,
   FRAME_BYTES_MAX,
   LARGE_REQUEST_BYTES_MIN,
+  LINK_PATIENCE,
+  LOOKUP_MS_MAX,
   QUICK_REPLY_MS_MAX,
+  SERVED_CALLS_MAX,
+  SILENCE_TICK_MS,
   SILENT_MS_MIN,
   SILENT_TIMEOUTS_MAX,
   STALL_MS_MAX,
+  TRANSFER_PATIENCE,
   UNSENT_REQUESTS_BYTES_MAX,
 } from '../net/limits.js';
+import type { HttpProxy } from '../net/proxy.js';
 import type { SecureDialer } from '../net/secure-dialer.js';
-import {
-  ASKS_FOR_PACKED,
-  BinaryReader,
-  BinaryWriter,
-  HAS_DELTAS,
-  MessageHeader,
-  MessageType,
-  REPORTS_PROGRESS,
-} from '../net/thrift.js';
+import { Cuts } from '../net/silence-watch.js';
+import { type BinaryReader, HAS_DELTAS, MessageHeader, MessageType, REPORTS_PROGRESS } from '../net/thrift.js';
 import type { TrafficMeter } from '../net/traffic-meter.js';
-import type { Codec } from './codec.js';
-import { Deltas } from './deltas.js';
+import {
+  ClientSocket,
+  type ClientSocketEvents,
+  type ClientSocketOptions,
+  PING_NAME,
+  silenceError,
+} from './client-socket.js';
 import { applicationException } from './failure-codec.js';
+import { type PendingCall, PendingCalls } from './pending-calls.js';
 import { type Method, methodOf, type ServedCallName } from './services.js';
 
 const NO_NAME = new Uint8Array();
 const AUTHENTICATION_MS = 30_000;
+
+/** What a call has waited for, if it times out before the connection is open. */
+const AWAITED: Partial<Record<Step, string>> = {
+  lookup: ': the DNS lookup has not ended',
+  connection: ': the attempt to connect got no answer',
+  proxy: ': the proxy has not answered',
+  tls: ': the TLS handshake has not ended',
+};
 
 export interface ReplicaConnectionOptions {
   readonly address: Address;
@@ -53,12 +61,16 @@ export interface ReplicaConnectionOptions {
   readonly expects?: string | undefined;
   /** As in `DialOptions`. */
   readonly isBudgeted?: boolean | undefined;
+  /** Absent: none, or that of the running command. */
+  readonly proxy?: HttpProxy | undefined;
+  /** True if a lookup does not count against the timeouts of calls. It never does for those of a link. */
+  readonly awaitsLookups?: boolean;
+  /** True if the connection may carry a link, whose compression depends on its distance. */
+  readonly mayCarryLink?: boolean;
   /** Overrides for the defaults in limits.ts. */
   readonly frameBytesMax?: number;
   readonly callsInFlightMax?: number;
   readonly stallMsMax?: number;
-  /** When to compress the batches of a push or a bundle. */
-  readonly compressImports?: CompressReplies;
   readonly meter?: TrafficMeter | undefined;
 }
 
@@ -71,11 +83,13 @@ export interface ReplicaConnectionOptions {
 export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   readonly #address: Address;
   readonly #name: string;
-  readonly #security: Pick<ReplicaConnectionOptions, 'secure' | 'expects' | 'isBudgeted'>;
+  readonly #route: ClientSocketOptions['route'];
+  readonly #awaitsLookups: boolean;
+  readonly #mayCarryLink: boolean;
+  readonly #cuts = new Cuts();
   readonly #frameBytesMax: number;
   readonly #callsInFlightMax: number;
   readonly #stallMsMax: number;
-  readonly #compressImports: CompressReplies | undefined;
   readonly #meter: TrafficMeter | undefined;
   readonly #header = new MessageHeader();
   readonly #pending: PendingCalls;
@@ -102,15 +116,16 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     const { address, name, secure, expects, frameBytesMax, callsInFlightMax, stallMsMax } = options;
     this.#address = address;
     this.#name = name ?? formatAddress(address);
-    this.#security = { secure, expects, isBudgeted: options.isBudgeted };
+    this.#route = { secure, expects, isBudgeted: options.isBudgeted, proxy: options.proxy ?? COMMAND_NETWORK.proxy };
+    this.#awaitsLookups = options.awaitsLookups ?? COMMAND_NETWORK.awaitsLookups;
+    this.#mayCarryLink = options.mayCarryLink ?? false;
     this.#frameBytesMax = frameBytesMax ?? FRAME_BYTES_MAX;
     this.#callsInFlightMax = callsInFlightMax ?? CALLS_IN_FLIGHT_MAX;
     this.#stallMsMax = stallMsMax ?? STALL_MS_MAX;
-    this.#compressImports = options.compressImports;
     this.#meter = options.meter;
     this.#timeout = new AdaptiveTimeout(performance.now(), this.#stallMsMax);
     this.#pending = new PendingCalls(
-      (call) => this.#timeout.deadlineOf(call, this.#large.bytes, this.#reportsProgress),
+      (call) => this.#deadlineOf(call),
       (calls) => this.#timeOut(calls),
     );
   }
@@ -140,7 +155,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   call(name: ServedCallName, request: unknown, timeoutMs: number, done: Done<never>): void {
     // A call with a budget is a long poll: the replica may hold it until an event occurs.
     const isLongPoll = ((request as { readonly budgetMs?: number } | undefined)?.budgetMs ?? 0) > 0;
-    const { secure, expects } = this.#security;
+    const { secure, expects } = this.#route;
     let error = this.#closed ? this.#closedError() : (secure?.refusalOf(expects) ?? null);
     if (this.#pending.size >= this.#callsInFlightMax) error ??= this.#overloaded('calls');
     error ??= this.#send(methodOf(name, request), request, timeoutMs, isLongPoll, done as Done<unknown>);
@@ -156,15 +171,16 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     isLongPoll: boolean,
     done: Done<unknown>,
   ): BaristaError | null {
-    const socket = this.#socket ?? this.#connect();
+    if (this.#isAttemptStale()) this.#drop(this.#closedError());
+    const socket = this.#socket ?? this.#connect(this.#mayCarryLink && method.usesDeltas);
     const { outbound } = socket;
     if (outbound.unsentBytes > UNSENT_REQUESTS_BYTES_MAX) return this.#overloaded('bytes');
     const { writer } = outbound;
     const sequenceId = this.#nextSequenceId();
     const before = writer.length;
     // Every release reads compressed batches.
-    writer.deflates = method.name === 'importBatch' && compressesFor(socket.remoteAddress, this.#compressImports);
-    writer.asksForDeflate = !socket.isNear || method.name !== 'pull' || continuesTransfer(request as PullRequest);
+    writer.asksForDeflate = socket.speed.compresses;
+    writer.deflates = writer.asksForDeflate && method.name === 'importBatch';
     try {
       writer.begin(outbound.isQuick ? method.quickCallHead : method.callHead, sequenceId);
       if (method.usesDeltas) socket.writeOfLink(method.arguments, request);
@@ -189,9 +205,11 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     return null;
   }
 
-  #connect(): ClientSocket {
+  #connect(measuresDistance: boolean): ClientSocket {
     let countTraffic: (() => void) | undefined;
     const events: ClientSocketEvents = {
+      // A server with its most calls open reads no ping.
+      awaitsReply: () => this.#pending.size > this.#pending.held && this.#pending.size < SERVED_CALLS_MAX,
       onReached: () => this.#timeout.connected(performance.now()),
       onConnected: (connected) => {
         countTraffic = this.#meter?.watch(connected);
@@ -206,7 +224,13 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
       onFrame: (reader) => this.#receive(reader),
       onLost: (error) => this.#drop(error),
     };
-    const socket = new ClientSocket(this.#address, this.#frameBytesMax, events, this.#security);
+    const options = {
+      address: this.#address,
+      route: this.#route,
+      frameBytesMax: this.#frameBytesMax,
+      cuts: this.#cuts,
+    };
+    const socket = new ClientSocket({ ...options, measuresDistance }, events);
     this.#socket = socket;
     this.#sequenceId = 0;
     this.#idsWrapped = false;
@@ -216,7 +240,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     this.#arrival.unreported = 0;
     this.#large.calls = 0;
     this.#large.bytes = 0;
-    const { secure } = this.#security;
+    const { secure } = this.#route;
     if (secure?.token !== undefined) this.#authenticate(secure.token);
     return socket;
   }
@@ -250,8 +274,9 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
         if (!header.isNamed(reader, NO_NAME)) throw malformed('unexpected named oneway message');
         return this.#onProgress(header.sequenceId);
       }
+      if (header.type === MessageType.exception && header.isNamed(reader, PING_NAME)) return this.#onPong(reader);
       call = this.#pending.take(header.sequenceId);
-      if (call !== undefined) this.#learn(call);
+      if (call !== undefined) this.#learn(call, reader.remaining);
       if (call === undefined && this.#wasIssued(header.sequenceId)) return; // Its call has timed out.
       if (header.type === MessageType.exception) outcome = fail(applicationException.read(reader));
       else if (header.type !== MessageType.reply) throw malformed(`unexpected message type ${header.type}`);
@@ -275,6 +300,13 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     call?.done(outcome);
   }
 
+  #onPong(reader: BinaryReader): void {
+    const error = applicationException.read(reader);
+    // A server that refuses the connection answers its first call with the reason.
+    if (error.code === 'ERR_UNKNOWN_METHOD') this.#socket?.ponged();
+    else this.#drop(error);
+  }
+
   /** Handles the server's progress report for a request. Reports beyond the bytes sent are ignored. */
   #onProgress(reported: number): void {
     const { reported: before, unreported } = this.#arrival;
@@ -296,7 +328,9 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   }
 
   /** Updates the connection's round-trip time, and whether the server reports progress. */
-  #learn(call: PendingCall): void {
+  #learn(call: PendingCall, replyBytes: number): void {
+    if (call.bytes + replyBytes >= LARGE_REQUEST_BYTES_MIN) this.#cuts.forget();
+    if (call.method.usesDeltas && !call.isLongPoll) this.#socket?.speed.exchanged(call.bytes + replyBytes, call.sentAt);
     this.#reportsProgress = (this.#header.flags & REPORTS_PROGRESS) !== 0;
     if (call.method.name === 'importBatch') this.#timeout.pushed(performance.now());
     if (call.bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(-1, -call.bytes);
@@ -313,20 +347,46 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     if (this.#large.calls === 0) this.#timeout.sent();
   }
 
+  /** A link has no other replica to turn to, and a transfer would start again. So both outlast a deep queue. */
+  #deadlineOf(call: PendingCall): number {
+    const deadline = this.#timeout.deadlineOf(call, this.#large.bytes, this.#reportsProgress);
+    const { step, stepSince = 0 } = this.#socket ?? {};
+    if (step === 'lookup' || step === 'proxy') {
+      if (!call.isOfLink && !this.#awaitsLookups) return deadline;
+      // The step has its own limit, and may end at any time.
+      const limit = stepSince + LOOKUP_MS_MAX + SILENCE_TICK_MS;
+      return Math.max(deadline, Math.min(performance.now() + SILENCE_TICK_MS, limit));
+    }
+    if (step === 'connection')
+      return this.#timeout.deadlineOf({ ...call, sentAt: Math.max(call.sentAt, stepSince) }, 0, false);
+    if (call.isLongPoll || !(call.isOfLink || this.#timeout.isMoving)) return deadline;
+    const patience = call.isOfLink ? LINK_PATIENCE : TRANSFER_PATIENCE;
+    return Math.max(deadline, this.#timeout.idleFrom(call.sentAt) + patience * call.timeoutMs);
+  }
+
   #timeOut(calls: readonly PendingCall[]): void {
+    const step = this.#socket?.step ?? 'transfer';
     for (const { bytes } of calls) if (bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(-1, -bytes);
     this.#silentTimeouts += calls.length;
     const now = performance.now();
     const silentMs = Math.max(...calls.map((call) => this.#timeout.silentMs(now, call)));
     const isLost = silentMs >= SILENT_MS_MIN;
-    if (isLost || this.#isUseless()) {
-      const message = `closed the connection to ${this.#name}: no data received for ${Math.round(silentMs)} ms`;
-      this.#drop(new BaristaError('ERR_CONN', message));
-    }
+    // A link must learn soon that its peer is unreachable. If a queue only delays the attempt, its next call can use it.
+    const keepsAttempt = step === 'connection' && !this.#isAttemptOld() && calls.every(({ isOfLink }) => isOfLink);
+    if ((isLost || this.#isUseless()) && !keepsAttempt) this.#drop(silenceError(this.#name, silentMs, step));
     for (const call of calls) {
       const message = `${this.#name} did not respond to ${call.method.name} within ${call.timeoutMs} ms`;
-      call.done(fail(new BaristaError('ERR_TIMEOUT', message)));
+      call.done(fail(new StepError(step, 'ERR_TIMEOUT', `${message}${AWAITED[step] ?? ''}`)));
     }
+  }
+
+  #isAttemptOld(): boolean {
+    return this.#socket?.step === 'connection' && performance.now() - this.#socket.stepSince >= CONNECT_MS_MAX;
+  }
+
+  /** True if an attempt to connect has outlasted its calls for so long that a new one is faster. */
+  #isAttemptStale(): boolean {
+    return this.#pending.size === 0 && this.#isAttemptOld();
   }
 
   /**
@@ -348,275 +408,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   }
 }
 
-/** A near link may still be thin. If it is the limit, a backlog forms, and pulls have several batches. */
-function continuesTransfer({ resume, store, ahead }: PullRequest): boolean {
-  return resume !== null || store !== null || ahead === true;
-}
-
 /** True for an exception after which the replica has lost the message boundaries. */
 function isFinal({ code }: BaristaError): boolean {
   return code === 'ERR_PROTOCOL' || code === 'ERR_FRAME_TOO_LARGE' || code === 'ERR_TLS';
-}
-
-const READ_BUFFER_BYTES = 64 * 1024;
-
-interface ClientSocketEvents {
-  /** Reports that TCP has connected. A handshake may follow before `onConnected`. */
-  onReached(): void;
-  onConnected(socket: Socket): void;
-  onClosing(): void;
-  /**
-   * Reports the arrival of bytes, after `onFrame` was called. `isPartial` is true if they end in the middle of a frame.
-   */
-  onBytes(bytes: number, isPartial: boolean): void;
-  /** Reports a whole frame. The reader is valid until this returns. */
-  onFrame(reader: BinaryReader): void;
-  /** Reports that the connection was refused or lost, at most once, and never after `destroy`. */
-  onLost(error: BaristaError): void;
-}
-
-/** One TCP connection to a server, from dial to close. It sends and receives frames. */
-class ClientSocket {
-  readonly #address: Address;
-  readonly #events: ClientSocketEvents;
-  readonly #splitter: FrameSplitter;
-  readonly #reader = new BinaryReader();
-  readonly outbound: Outbound;
-  readonly deltas = new Deltas('client');
-  readonly #frameBytesMax: number;
-  /** Null until the server has sent a packed frame, and so has shown that it reads them. */
-  #history: { readonly sent: FrameHistory; readonly received: FrameHistory } | null = null;
-  /** True once a reply has come as quickly as on a local network. */
-  isNear = false;
-  readonly #cancelDial: () => void;
-  /** The socket; null until it is connected. */
-  #socket: Socket | null = null;
-  #over = false;
-  #receiving = false;
-  #flushScheduled = false;
-
-  constructor(
-    address: Address,
-    frameBytesMax: number,
-    events: ClientSocketEvents,
-    security: Pick<DialOptions, 'secure' | 'expects' | 'isBudgeted'> = {},
-  ) {
-    this.#address = address;
-    this.#events = events;
-    this.#frameBytesMax = frameBytesMax;
-    this.#splitter = new FrameSplitter(frameBytesMax);
-    this.outbound = new Outbound(null, new BinaryWriter(frameBytesMax));
-    this.#cancelDial = dial(
-      address,
-      (outcome) => {
-        if (outcome.ok) this.#connected(outcome.value);
-        else this.#lose(outcome.error);
-      },
-      {
-        ...security,
-        onReached: () => events.onReached(),
-        // All data is read into one buffer. Replies copy what they keep.
-        onread: () => ({
-          buffer: Buffer.allocUnsafeSlow(READ_BUFFER_BYTES),
-          callback: (length, buffer) => {
-            this.#receive(buffer as Buffer, length);
-            return true;
-          },
-        }),
-      },
-    );
-  }
-
-  #connected(socket: Socket): void {
-    this.#socket = socket;
-    let cause: Error | undefined;
-    socket.on('error', (error) => {
-      cause = error;
-    });
-    socket.on('end', () => this.#lose(this.#lost(undefined)));
-    socket.on('close', () => this.#lose(this.#lost(cause)));
-    this.#events.onConnected(socket);
-    this.outbound.connected(socket);
-  }
-
-  /** Completes a call that replicas repeat on a link. Unless the link is near, the call and its reply are packed. */
-  writeOfLink(codec: Codec<unknown>, request: unknown): void {
-    const { writer } = this.outbound;
-    const write = (): void => this.deltas.write(writer, codec, request);
-    if (this.isNear) return write();
-    writer.flag(ASKS_FOR_PACKED);
-    if (this.#history === null) write();
-    else this.#history.sent.pack(writer, write);
-  }
-
-  /** Points the reader at the message of its frame, if that is packed. */
-  unpack(reader: BinaryReader): void {
-    if (!FrameHistory.isPacked(reader)) return;
-    this.#history ??= { sent: new FrameHistory(), received: new FrameHistory() };
-    this.#history.received.unpack(reader, this.#frameBytesMax);
-  }
-
-  noteQuickReply(): void {
-    this.isNear = true;
-    this.outbound.speedUp();
-  }
-
-  get remoteAddress(): string | undefined {
-    return this.#socket?.remoteAddress;
-  }
-
-  get isConnected(): boolean {
-    return this.#socket !== null;
-  }
-
-  /** Sends the writer's data, together with everything written in this turn of the event loop. */
-  flushSoon(): void {
-    if (!this.isConnected || this.#flushScheduled) return;
-    // Frame handlers may issue new calls, which are sent after the last frame.
-    if (this.outbound.writer.length > BATCH_BYTES_MAX) this.outbound.flush();
-    if (this.#receiving) return;
-    this.#flushScheduled = true;
-    process.nextTick(() => {
-      this.#flushScheduled = false;
-      this.outbound.flush();
-    });
-  }
-
-  destroy(): void {
-    this.#over = true;
-    this.#cancelDial();
-    this.#events.onClosing();
-    this.#socket?.destroy();
-  }
-
-  #receive(bytes: Buffer, length: number): void {
-    if (this.#over) return;
-    this.#receiving = true;
-    try {
-      this.#splitter.push(bytes, length);
-      for (let frames = 1; this.#nextFrame(); frames++) {
-        this.#events.onFrame(this.#reader);
-        if (frames === EARLY_FLUSH_FRAMES) this.outbound.flush();
-      }
-      if (!this.#over) this.#events.onBytes(length, this.#splitter.hasPartialFrame);
-    } finally {
-      this.#receiving = false;
-    }
-    this.outbound.flush();
-  }
-
-  #nextFrame(): boolean {
-    if (this.#over) return false;
-    try {
-      return this.#splitter.next(this.#reader);
-    } catch (thrown) {
-      if (!(thrown instanceof BaristaError)) throw thrown;
-      this.#lose(thrown);
-      return false;
-    }
-  }
-
-  #lose(error: BaristaError): void {
-    if (this.#over) return;
-    this.destroy();
-    this.#events.onLost(error);
-  }
-
-  #lost(cause: Error | undefined): BaristaError {
-    const what = `the connection to ${formatAddress(this.#address)} was lost`;
-    return new BaristaError('ERR_CONN', cause === undefined ? what : `${what}: ${cause.message}`, { cause });
-  }
-}
-
-/** A call in flight. Its times are from `performance.now()`. */
-interface PendingCall {
-  readonly method: Method<unknown, unknown>;
-  readonly done: Done<unknown>;
-  /** The inactivity timeout. */
-  readonly timeoutMs: number;
-  /** True for a long poll, whose reply the replica may delay. */
-  readonly isLongPoll: boolean;
-  /** True if only long polls were in flight when it was sent. */
-  readonly isAlone: boolean;
-  /** See `Waiting`. */
-  readonly isOfLink: boolean;
-  readonly bytes: number;
-  readonly sentAt: number;
-  /** When to check whether the call has timed out. */
-  deadline: number;
-}
-
-/**
- * The calls in flight on one connection, by sequence id. They share one timer, which is set to the earliest deadline
- * and not touched when calls complete. At its deadline a call times out, unless the deadline has been extended.
- */
-class PendingCalls {
-  readonly #calls = new RingMap<PendingCall>();
-  readonly #deadlineOf: (call: PendingCall) => number;
-  readonly #onTimeouts: (calls: readonly PendingCall[]) => void;
-  #timer: NodeJS.Timeout | null = null;
-  #timerAt = Number.POSITIVE_INFINITY;
-  /** The number of long polls. They do not delay other calls. */
-  held = 0;
-
-  constructor(deadlineOf: (call: PendingCall) => number, onTimeouts: (calls: readonly PendingCall[]) => void) {
-    this.#deadlineOf = deadlineOf;
-    this.#onTimeouts = onTimeouts;
-  }
-
-  get size(): number {
-    return this.#calls.size;
-  }
-
-  add(sequenceId: number, call: PendingCall): void {
-    this.#calls.add(sequenceId, call);
-    if (call.isLongPoll) this.held++;
-    if (call.deadline < this.#timerAt) this.#arm(call.deadline);
-  }
-
-  take(sequenceId: number): PendingCall | undefined {
-    const call = this.#calls.take(sequenceId);
-    if (call?.isLongPoll === true) this.held--;
-    return call;
-  }
-
-  failAll(error: BaristaError): void {
-    const calls = this.#calls.entries();
-    this.#calls.clear();
-    this.held = 0;
-    this.#disarm();
-    for (const [, call] of calls) call.done(fail(error));
-  }
-
-  #arm(deadline: number): void {
-    this.#disarm();
-    this.#timerAt = deadline;
-    const delayMs = Math.min(Math.ceil(deadline - performance.now()), 0x7fff_ffff);
-    // The timer need not keep the process alive: the socket does. `setImmediate` ensures that replies that arrived
-    // while the process was paused are read before any call times out.
-    this.#timer = setTimeout(() => setImmediate(() => this.#expire()), Math.max(delayMs, 1)).unref();
-  }
-
-  #disarm(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timer = null;
-    this.#timerAt = Number.POSITIVE_INFINITY;
-  }
-
-  #expire(): void {
-    this.#disarm();
-    if (this.#calls.size === 0) return;
-    const now = performance.now();
-    const expired: PendingCall[] = [];
-    let earliest = Number.POSITIVE_INFINITY;
-    for (const [sequenceId, call] of this.#calls.entries()) {
-      if (call.deadline <= now) call.deadline = this.#deadlineOf(call);
-      if (call.deadline <= now) {
-        this.take(sequenceId);
-        expired.push(call);
-      } else if (call.deadline < earliest) earliest = call.deadline;
-    }
-    if (earliest < Number.POSITIVE_INFINITY) this.#arm(earliest);
-    if (expired.length > 0) this.#onTimeouts(expired);
-  }
 }

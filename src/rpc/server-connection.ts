@@ -8,7 +8,7 @@ import type { Principal } from '../base/principal.js';
 import { type GroupService, isGroupCall } from '../group/host/calls.js';
 import { type Answering, type AuthenticateReply, answerCall } from '../kv/core/messages/calls.js';
 import type { KvOperation } from '../kv/machine/kv.js';
-import { type CompressReplies, compressesFor } from '../net/compression.js';
+import { carrierOf } from '../net/carrier.js';
 import type { ConnectionTable, TableEntry } from '../net/connection-table.js';
 import { FieldError, malformed } from '../net/field-error.js';
 import { FrameHistory } from '../net/frame-history.js';
@@ -69,7 +69,6 @@ interface ConnectionSettings {
   readonly frameBytesMax: number;
   readonly stallMsMax: number;
   readonly waitMsMax: number;
-  readonly compressReplies: CompressReplies;
   /** See `ListenOptions`. */
   readonly meterOf?: ((peer: ReplicaId) => TrafficMeter | undefined) | undefined;
   readonly log: Log;
@@ -89,7 +88,6 @@ export class ServerConnection implements Replier, TableEntry {
   readonly #reader = new BinaryReader();
   readonly #header = new MessageHeader();
   readonly #outbound: Outbound;
-  readonly #compresses: boolean;
   readonly #refusal: BaristaError | null;
   principal: Principal;
   #callsOpen = 0;
@@ -143,7 +141,6 @@ export class ServerConnection implements Replier, TableEntry {
     this.#settings = settings;
     this.#splitter = new FrameSplitter(settings.frameBytesMax);
     this.#outbound = new Outbound(socket, new BinaryWriter(settings.frameBytesMax));
-    this.#compresses = compressesFor(socket.remoteAddress, settings.compressReplies);
     this.#stall = new StallTimer(settings.stallMsMax, {
       isArriving: (bytes) => {
         settings.onArriving();
@@ -189,7 +186,7 @@ export class ServerConnection implements Replier, TableEntry {
   }
 
   evict(why: string): void {
-    this.#settings.log.warn({ peer: this.#socket.remoteAddress ?? null }, why);
+    this.#settings.log.warn({ peer: carrierOf(this.#socket).remoteAddress ?? null }, why);
     this.#ended = true;
     this.#socket.destroy();
   }
@@ -223,7 +220,7 @@ export class ServerConnection implements Replier, TableEntry {
   /** Writes a reply. On failure, discards the partial reply and returns the error. */
   #tryReply<Reply>(form: ReplyForm<Reply>, call: ServedCall, outcome: Outcome<Reply>): BaristaError | null {
     const { writer } = this.#outbound;
-    writer.deflates = this.#compresses && call.inflates;
+    writer.deflates = call.inflates;
     try {
       writer.begin(this.#reportsProgress ? form.progressReplyHead : form.replyHead, call.sequenceId);
       if (form.usesDeltas && this.#packs && this.#history !== null)
@@ -426,7 +423,7 @@ export class ServerConnection implements Replier, TableEntry {
   /** Records how a replica wants its replies. Under memory pressure, no further connection starts packing them. */
   #noteLinkCall(flags: number): void {
     this.#acceptsDeltas = true;
-    this.#packs = (flags & ASKS_FOR_PACKED) !== 0 && this.#compresses;
+    this.#packs = (flags & ASKS_FOR_PACKED) !== 0;
     if (this.#packs && !this.#settings.table.isHalfFull)
       this.#history ??= { sent: new FrameHistory(), received: new FrameHistory() };
   }
@@ -447,7 +444,7 @@ export class ServerConnection implements Replier, TableEntry {
    * reply echoes the last header, because some Thrift clients ignore any other reply.
    */
   #refuse(error: BaristaError, isNamed: boolean): void {
-    const peer = this.#socket.remoteAddress ?? null;
+    const peer = carrierOf(this.#socket).remoteAddress ?? null;
     this.#settings.refusals.warn({ code: error.code, peer }, `rejected a client: ${error.message}`);
     const header = this.#header;
     this.#outbound.finish();

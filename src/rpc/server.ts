@@ -1,4 +1,5 @@
-import { createServer, type Server } from 'node:net';
+import { createServer, type Server, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { Address } from '../base/address.js';
 import type { ReplicaId } from '../base/ids.js';
 import { type Log, SILENT_LOG } from '../base/log.js';
@@ -8,7 +9,7 @@ import { ANYBODY } from '../base/principal.js';
 import { type GroupService, NO_GROUP } from '../group/host/calls.js';
 import type { ReplicaService } from '../kv/core/ports/connections.js';
 import type { KvOperation } from '../kv/machine/kv.js';
-import { type CompressReplies, isLoopback } from '../net/compression.js';
+import { carrierOf } from '../net/carrier.js';
 import { ConnectionTable, type Load } from '../net/connection-table.js';
 import {
   BACKLOG,
@@ -20,6 +21,7 @@ import {
   WAIT_MS_MAX,
 } from '../net/limits.js';
 import { startError } from '../net/listen.js';
+import { isLoopback } from '../net/local-network.js';
 import { type Admitted, type Arrival, SecureListener } from '../net/secure-listener.js';
 import { throttledLog } from '../net/throttled-log.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
@@ -56,8 +58,6 @@ export interface ListenOptions {
   readonly waitMsMax?: number;
   readonly idleMsMin?: number;
   readonly heldBytesMax?: number;
-  /** By default replies are compressed, except over loopback. */
-  readonly compressReplies?: CompressReplies;
   /** Returns the meter for the connections of a peer; undefined if that is not linked. */
   readonly meterOf?: (peer: ReplicaId) => TrafficMeter | undefined;
   readonly log?: Log;
@@ -73,6 +73,8 @@ export interface Listener {
   readonly load: Load;
   /** True while it closes every new connection, because it has too many. */
   readonly isFull?: boolean;
+  /** Serves a connection that the web port has accepted, within the same limits. Absent without certificates. */
+  readonly accept?: (stream: Duplex) => void;
   /** Sends the pending replies and closes every connection. Completes when all have closed. */
   close(done: Done<void>): void;
 }
@@ -104,7 +106,6 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
     frameBytesMax: options.frameBytesMax ?? FRAME_BYTES_MAX,
     stallMsMax: options.stallMsMax ?? STALL_MS_MAX,
     waitMsMax: options.waitMsMax ?? WAIT_MS_MAX,
-    compressReplies: options.compressReplies ?? 'unless-loopback',
     meterOf: options.meterOf,
     log,
     refusals: throttledLog(log),
@@ -112,7 +113,7 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
   const serve = ({ socket, principal, refusal }: Admitted): void => {
     const connection = new ServerConnection(socket, principal, settings, refusal);
     table.add(connection);
-    const peer = socket.remoteAddress ?? null;
+    const peer = carrierOf(socket).remoteAddress ?? null;
     log.debug?.({ peer, ...table.load }, 'a client connected');
     socket.on('close', () => {
       table.remove(connection);
@@ -131,7 +132,7 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
             if (admitted !== null) serve(admitted);
           },
         });
-  const server = createServer({ noDelay: true }, (socket) => {
+  const accept = (socket: Socket): void => {
     turns.accepted();
     const refusal = table.makeRoom();
     if (refusal !== null) {
@@ -142,7 +143,9 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
     }
     if (secure === null) serve({ socket, principal: ANYBODY, refusal: null });
     else table.add(secure.accept(socket));
-  });
+  };
+  const server = createServer({ noDelay: true }, accept);
+  const acceptStream = (stream: Duplex): void => (server.listening ? accept(stream as Socket) : void stream.destroy());
 
   const onStartError = (cause: unknown): void => done(fail(startError(host, port, cause)));
   server.once('error', onStartError);
@@ -150,7 +153,7 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
     server.listen({ port, host, backlog: BACKLOG }, () => {
       server.off('error', onStartError);
       server.on('error', (error) => log.warn({ error: error.message }, `cannot accept a connection: ${error.message}`));
-      done(succeed(listenerOf(server, host, table)));
+      done(succeed(Object.assign(listenerOf(server, host, table), secure && { accept: acceptStream })));
     });
   } catch (thrown) {
     onStartError(thrown);

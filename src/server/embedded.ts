@@ -1,7 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import { resolve } from 'node:path';
-import { type Address, parseAddress } from '../base/address.js';
+import { type Address, parseAddress, parseRemoteAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import { type Origin, type ReplicaId, replicaIdOf } from '../base/ids.js';
@@ -26,6 +26,7 @@ import type { HistoryKind } from '../kv/core/messages/messages.js';
 import type { TieBreak } from '../kv/core/model/write.js';
 import type { ClockKind } from '../kv/core/time/clock.js';
 import { Procedures } from '../kv/machine/procedures.js';
+import { HttpProxy } from '../net/proxy.js';
 import { TLS_OPTIONS, type TlsOptions } from '../net/tls/options.js';
 import type { ReplicaOptions } from './assembly/options.js';
 import type { DropOptions, Dropped } from './drop-archived.js';
@@ -50,7 +51,7 @@ export interface OpenOptions {
    */
   readonly listen?: number | string;
   /**
-   * The replicas to sync with, each as `host:port`. Links are bidirectional, and reconnect automatically. Requires
+   * The replicas to sync with, each as `host:port` or as a `wss://` URL. Links are bidirectional, and reconnect automatically. Requires
    * `listen`, since peers pull this replica's writes.
    */
   readonly peers?: readonly string[];
@@ -59,6 +60,11 @@ export interface OpenOptions {
    * forwarded port.
    */
   readonly advertise?: string;
+  /**
+   * An HTTP proxy for the peers and the hub, as `http://user:password@host:port`, or `env` for that of HTTPS_PROXY and
+   * NO_PROXY. Hosts on the local network are reached directly. Default: none.
+   */
+  readonly proxy?: string | undefined;
   /** The name of the cluster. Replicas sync only within one cluster. Default: "default". */
   readonly cluster?: string;
   /** Which replica id wins when accept times are equal. Must be the same in the whole cluster. Default: higher. */
@@ -169,6 +175,7 @@ const OPEN_OPTIONS: OptionNames<OpenOptions & JoinOptions> = {
   listen: true,
   peers: true,
   advertise: true,
+  proxy: true,
   cluster: true,
   tieBreak: true,
   clock: true,
@@ -333,6 +340,7 @@ export async function embed(
     listen,
     peers: peers.map((address) => ({ address, id: null })),
     advertised,
+    proxy: HttpProxy.of(options.proxy),
     hasMaster: false,
     tls: options.tls ?? null,
     discover: options.discover === true,
@@ -512,7 +520,8 @@ function peerIdOf(id: string): ReplicaId {
 }
 
 function addressOf(what: string, text: string, portMin: number): Address {
-  const address = parseAddress(text);
+  // Only an address to listen on may have port 0.
+  const address = portMin === 0 ? parseAddress(text) : parseRemoteAddress(text);
   if (address === null) throw new BaristaError('ERR_OPTION', `${what} is ${JSON.stringify(text)}, not host:port`);
   return { ...address, port: portOf(address.port, portMin) };
 }

@@ -1,3 +1,4 @@
+import { isWebAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import type { Origin } from '../base/ids.js';
@@ -76,6 +77,9 @@ export async function startReplica(
     const wrong = checkId(id);
     if (wrong !== null) throw wrong;
   }
+  const onWeb = options.peers.find(({ address }) => isWebAddress(address));
+  if (onWeb !== undefined && options.tls == null)
+    throw (await import('../net/tunnel.js')).needsCertificates(onWeb.address);
   if (options.discover === true) (await import('./discovery/start.js')).checkDiscovery(options);
   const assembly = new Assembly(options, environment);
   try {
@@ -105,13 +109,17 @@ async function openParts(assembly: Assembly): Promise<RunningReplica> {
       ...linkCalls(driver, () => opened.keeper ?? null),
     }),
   );
-  if (options.web !== undefined) await (await openWeb(assembly, store, service)).listen(options.web);
+  if (options.web !== undefined)
+    await (await openWeb(assembly, store, service)).listen(options.web, opened.listener?.accept);
   let openHubLink: RunningReplica['openHubLink'] = null;
   if (options.hub !== undefined) {
     const { connectToHub } = await import('../hub/site/connect.js');
     const { sitePermissions } = await import('./access/revocation-records.js');
     const permissions = store.control === null ? undefined : sitePermissions(store.control);
-    const { uplink, link, drops } = connectToHub(options.hub, { driver, certificates, permissions, log: options.log });
+    const { uplink, link, drops } = connectToHub(
+      { ...options.hub, proxy: options.proxy },
+      { driver, certificates, permissions, log: options.log },
+    );
     opened.uplink = assembly.add(uplink);
     opened.drops = assembly.add(drops);
     openHubLink = () => link.another();

@@ -106,6 +106,7 @@ test('every option of a replica and of a cluster can be a setting', async () => 
     incarnation: '3',
     peer: 'a=h:1',
     advertise: 'h:2',
+    proxy: 'http://p:3128',
     'tie-break': 'lower',
     clock: 'logical',
     'anti-entropy': 'off',
@@ -172,7 +173,7 @@ test('every option of a replica and of a cluster can be a setting', async () => 
       'resqlite',
       'sql',
       'web',
-      ...'host allow-origin allow-host read write open validate hook-timeout refuse-resend rewind devices-max tls-cert tls-key jwt-secret-file jwt-key jwt-jwks jwt-issuer jwt-audience jwt-leeway'
+      ...'host allow-origin allow-host read write open links validate hook-timeout refuse-resend rewind devices-max tls-cert tls-key jwt-secret-file jwt-key jwt-jwks jwt-issuer jwt-audience jwt-leeway'
         .split(' ')
         .map((name) => `web-${name}`),
     ].sort(),

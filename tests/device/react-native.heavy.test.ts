@@ -6,7 +6,7 @@ import { DatabaseSync } from '@photostructure/sqlite';
 import { build } from 'esbuild';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { dial } from '../../src/device/node/dial.js';
+import { dialThrough } from '../../src/device/node/dial.js';
 import { checkDeviceStorage, openDevice, withAttachments } from '../../src/device/node/library.js';
 import { SqliteStorage } from '../../src/device/react-native/sqlite-storage.js';
 import { deviceAt, scratch, webReplica } from '../server/web/site.js';
@@ -182,7 +182,10 @@ test('in the foreground the device replaces only a dead connection, unless it is
     kill = () => {
       isDead = true;
     };
-    return dial(server, { ...events, message: (text) => isDead || (received.push(text) && events.message(text)) });
+    return dialThrough(undefined)(server, {
+      ...events,
+      message: (text) => isDead || (received.push(text) && events.message(text)),
+    });
   };
   const device = await deviceAt(replica.web, { dial: dialed, token, storage: storageOf(fresh(), foreground) });
   await device.synced();

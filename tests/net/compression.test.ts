@@ -4,7 +4,7 @@ import { type ClientId, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { succeed } from '../../src/base/outcome.js';
 import type { PullRequest } from '../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../src/kv/core/model/version-vector.js';
-import { type CompressReplies, isLoopback } from '../../src/net/compression.js';
+import { isLoopback } from '../../src/net/local-network.js';
 import { ReplicaConnection } from '../../src/rpc/client.js';
 import '../rpc/equality.js';
 import { memoryService, ORIGIN, STANDING, TERMS } from '../rpc/memory-service.js';
@@ -42,8 +42,8 @@ interface Packed {
 }
 
 /** The writes of a batch and of a page as a stock client gets them; `says` is what the client declares. */
-async function pulled(says: { inflates?: boolean }, compressReplies?: CompressReplies): Promise<readonly Packed[]> {
-  const { address } = await startServer(compressReplies === undefined ? { service } : { service, compressReplies });
+async function pulled(says: { inflates?: boolean }): Promise<readonly Packed[]> {
+  const { address } = await startServer({ service });
   const client = stockClient(address);
   onTestFinished(() => client.end());
   const request = stock('PullRequest', {
@@ -64,29 +64,25 @@ async function pulled(says: { inflates?: boolean }, compressReplies?: CompressRe
 }
 
 describe('writes are deflated', () => {
-  test('for a peer that supports it, if compression is enabled', async () => {
-    for (const { compression, bytes } of await pulled({ inflates: true }, 'always')) {
+  test('for a peer that asks for it, whatever its address', async () => {
+    for (const { compression, bytes } of await pulled({ inflates: true })) {
       expect(compression).toBe(2);
       expect(unpack(inflateRawSync(bytes))).toHaveLength(200);
     }
   });
 
-  const cases: readonly [string, { inflates?: boolean }, CompressReplies?][] = [
-    ['for who does not say it can read that', {}, 'always'],
-    ['for who says it cannot', { inflates: false }, 'always'],
-    ['if it is said so', { inflates: true }, 'never'],
-    ['over loopback', { inflates: true }, 'unless-loopback'],
-    ['over loopback if nothing is said', { inflates: true }],
-  ];
-  test.each(cases)('not %s', async (_, says, compressReplies) => {
-    for (const { compression, bytes } of await pulled(says, compressReplies)) {
+  test.each([
+    ['for who does not say it can read that', {}],
+    ['for who says it cannot', { inflates: false }],
+  ])('not %s', async (_, says) => {
+    for (const { compression, bytes } of await pulled(says)) {
       expect(compression).toBe(1);
       expect(unpack(bytes)).toHaveLength(200);
     }
   });
 
   test('in a form that our own client reads', async () => {
-    const { address } = await startServer({ service, compressReplies: 'always' });
+    const { address } = await startServer({ service });
     const replica = connectTo(address);
     const request: PullRequest = {
       terms: TERMS,
@@ -132,12 +128,12 @@ describe('our own client', () => {
   test.each([
     ['a distant link', 20, first, true],
     ['a near link', 1, first, false],
-    ['a near link with a backlog', 1, next, true],
+    ['a near link with a backlog', 1, next, false],
   ])('asks for compression where the link may be the limit: %s', async (_, roundTripMs, request, isCompressed) => {
     let now = performance.now();
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
     onTestFinished(() => clock.mockRestore());
-    const replica = connectTo((await startServer({ service, compressReplies: 'always' })).address);
+    const replica = connectTo((await startServer({ service })).address);
     const bytesOfPull = async () => {
       const before = replica.traffic.received;
       const pulling = reply((ms, done) => replica.pull(request, ms, done));
@@ -150,18 +146,23 @@ describe('our own client', () => {
   });
 
   test.each([
-    ['always', true],
-    [undefined, false],
-  ])('compresses a pushed batch, but not over loopback: %s', async (compressImports, isCompressed) => {
+    ['a distant link', 20, true],
+    ['a near link', 1, false],
+  ])('compresses a pushed batch where the link may be the limit: %s', async (_, roundTripMs, isCompressed) => {
+    let now = performance.now();
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
+    onTestFinished(() => clock.mockRestore());
     const keys = [];
     const importBatch = ({ number, batch: pushed }, done) => {
       keys.push(...pushed.value.writes.map(({ key }) => key));
       done(succeed({ number, request: null }));
     };
     const { address } = await startServer({ service: memoryService({ importBatch }) });
-    const replica = new ReplicaConnection({ address, compressImports });
+    const replica = new ReplicaConnection({ address });
     onTestFinished(() => replica.close());
-    await reply((ms, done) => replica.status(ms, done));
+    const asking = reply((ms, done) => replica.status(ms, done));
+    now += roundTripMs;
+    await asking;
     await reply((ms, done) => replica.importBatch({ number: 1, batch: succeed(batch) }, ms, done));
     expect(keys).toEqual(writes.map(({ key }) => key));
     expect(replica.traffic.sent < valueBytes).toBe(isCompressed);

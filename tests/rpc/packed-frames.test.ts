@@ -43,7 +43,7 @@ function frameOf(batch, history?: FrameHistory): Buffer {
 
 async function pullThrough(delayMs: number) {
   const pull = (request, done) => done(succeed({ ...batchWith('k', 'v'), seen: request.seen }));
-  const server = await startServer({ service: { ...memoryService(), pull }, compressReplies: 'always' });
+  const server = await startServer({ service: { ...memoryService(), pull } });
   const link = await slowLink(server.address, { bytesPerMs: 1_000, delayMs });
   return { server, link, connection: connectTo(link.address) };
 }

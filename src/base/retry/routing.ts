@@ -1,6 +1,7 @@
 import { BaristaError } from '../errors.js';
 import { baseIdOf, type ReplicaId } from '../ids.js';
 import type { Outcome } from '../outcome.js';
+import { StepError } from '../step-error.js';
 import type { Backoff } from './backoff.js';
 import { type CallTime, Failover, type FailoverStep, isOwnTimeout } from './failover.js';
 import { classifyFailure } from './failures.js';
@@ -129,5 +130,6 @@ export function lastErrorOf(endpoints: readonly RoutedEndpoint[]): BaristaError 
 export function expiredError(what: string, timeoutMs: number, cause: BaristaError | null): BaristaError {
   const message = `${what}: no replica served it within ${timeoutMs} ms`;
   if (cause === null) return new BaristaError('ERR_TIMEOUT', message);
+  if (StepError.stepOf(cause) !== null) return cause.told(`${message}: ${cause.message}`);
   return BaristaError.of(cause.code, `${message}: ${cause.message}`, { cause, reason: cause.reason });
 }

@@ -9,7 +9,7 @@ import { printable } from '../../base/printable.js';
 import { flushName } from '../../disk/node/flush-output.js';
 import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
 import type { Status } from '../../kv/core/messages/admin.js';
-import { isLoopback } from '../../net/compression.js';
+import { isLoopback } from '../../net/local-network.js';
 import { type Authority, authorityIn, endOf } from '../../net/tls/authority.js';
 import { loadCredentials } from '../../net/tls/credentials.js';
 import { timeText } from '../../net/tls/expiry.js';

@@ -3,6 +3,7 @@ import { promised } from '../../base/outcome.js';
 import { HubLink } from '../../hub/site/link.js';
 import type { HubOptions } from '../../hub/site/options.js';
 import type { Status } from '../../kv/core/messages/admin.js';
+import { COMMAND_NETWORK } from '../../net/command-network.js';
 import type { Chain } from '../../net/tls/chain.js';
 import { CredentialFiles } from '../../net/tls/credential-files.js';
 import { replicaIn } from '../../net/tls/peer-certificates.js';
@@ -46,7 +47,7 @@ export async function directLink(
   const { cluster } = (await promised<Status>((done) => replica.status(timeoutMs, done))).terms;
   const files = tls?.cert === undefined ? null : new CredentialFiles(tls);
   files?.offer(await renewalsOf(files, cluster, replica, timeoutMs));
-  return new HubLink(cluster, options, files);
+  return new HubLink(cluster, { ...options, proxy: COMMAND_NETWORK.proxy }, files);
 }
 
 /** A renewal leaves a replica's files as they are. The hub refuses those once they have expired. */

@@ -4,6 +4,7 @@ import { BaristaError } from '../../base/errors.js';
 import type { RetryAt } from '../../client/session/calls.js';
 import type { ClientTlsOptions, TlsOptions } from '../../net/tls/options.js';
 import { addresses, count, duration, RepeatedOption } from '../option-values.js';
+import { proxyOption } from '../proxy-option.js';
 import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 
@@ -68,6 +69,7 @@ export function addCommand(
         .argParser(duration)
         .default(...timeout),
     )
+    .addOption(proxyOption())
     .addOption(tlsCertOption('user'))
     .addOption(tlsKeyOption())
     .addOption(tlsCaOption())

@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander';
 import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { FIRST_SYNC_MODES, type FirstSyncMode } from '../../kv/core/anti-entropy/first-sync.js';
+import { HttpProxy } from '../../net/proxy.js';
 import { LOG_LEVELS } from '../../server/log.js';
 import type { ServerOptions } from '../../server/options.js';
 import { checkMetadr } from '../gateways/metadr-command.js';
@@ -32,6 +33,7 @@ import {
 import { checkOrder, orderOption } from '../order-option.js';
 import { clockOption, tieBreakOption } from '../order-options.js';
 import { checkBaristaSql, checkPostgres, postgresCertificateOf } from '../postgres/postgres-options.js';
+import { proxyOption } from '../proxy-option.js';
 import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
 import { addWebOptions, webOf } from './web-options.js';
 
@@ -46,6 +48,7 @@ interface Options extends TlsFlags, SiteFlags {
   readonly incarnation?: number;
   readonly peer: readonly Peer[];
   readonly advertise?: Address;
+  readonly proxy?: string;
   readonly tieBreak: ServerOptions['tieBreak'];
   readonly clock: ServerOptions['clock'];
   readonly retryWindow: number;
@@ -96,7 +99,7 @@ const SECTIONS: OptionSections = {
   'Common options:': ['id', 'join', 'data-dir', 'host', 'port', 'peer', 'discover', 'config', 'print-config', 'help'],
   'TLS:': ['tls-'],
   'Cluster settings, the same on every replica:': ['cluster', 'clock', 'tie-break', 'retry-window', 'history'],
-  'Sync:': ['advertise', 'anti-entropy', 'first-sync', 'heartbeat', 'max-drift', 'procedures'],
+  'Sync:': ['advertise', 'proxy', 'anti-entropy', 'first-sync', 'heartbeat', 'max-drift', 'procedures'],
   'Storage:': ['memory', 'horizon', 'attachment-grace', 'new-incarnation', 'incarnation'],
   'Monitoring:': ['metrics-', 'log-level', 'json'],
   'Devices and the HTTP API:': ['web', 'web-'],
@@ -135,7 +138,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
       .addOption(
         new RepeatedOption(
           '--peer <ID=HOST:PORT>',
-          'a replica to sync with, in both directions unless --anti-entropy is off; may be repeated',
+          'a replica to sync with, also as ID=wss://HOST, in both directions unless --anti-entropy is off; may be repeated',
         )
           .argParser(peer)
           .default([], 'none'),
@@ -146,6 +149,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           'the address that peers connect to, if it differs from the listening address',
         ).argParser(singleAddress),
       )
+      .addOption(proxyOption())
       .addOption(tieBreakOption())
       .addOption(clockOption('hybrid'))
       .addOption(
@@ -300,6 +304,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           newIncarnation: options.newIncarnation === true,
           peers: options.peer,
           advertised: options.advertise ?? null,
+          ...(options.proxy !== undefined && { proxy: HttpProxy.of(options.proxy) }),
           tieBreak: options.tieBreak,
           clock: options.clock,
           retryWindowMs: options.retryWindow,

@@ -2,6 +2,7 @@ import { type Command, CommanderError, InvalidArgumentError, Option } from 'comm
 import { BaristaError } from '../../base/errors.js';
 import { didYouMean } from '../../base/nearest.js';
 import { quoted } from '../../base/printable.js';
+import { withoutPassword } from '../../net/proxy.js';
 import { OLD_OPTION_NAMES } from '../old-names.js';
 import { RepeatedOption } from '../option-values.js';
 import type { FileSetting } from './config-file.js';
@@ -20,6 +21,7 @@ const RUNNING = ['server', 'cluster'];
 const SHARED = [
   'at',
   'timeout',
+  'proxy',
   'replicated',
   'stable',
   'replication-timeout',
@@ -211,6 +213,7 @@ function describe(option: Option, origin: Origin | undefined): string {
     const value = option.defaultValueDescription ?? option.defaultValue;
     return value === undefined ? `# ${name}:` : `# ${name}: ${value}`;
   }
-  const texts = origin.texts.map((text) => (/^[\w./][\w./:=@-]*$/.test(text) ? text : JSON.stringify(text)));
+  const shown = name === 'proxy' ? origin.texts.map(withoutPassword) : origin.texts;
+  const texts = shown.map((text) => (/^[\w./][\w./:=@-]*$/.test(text) ? text : JSON.stringify(text)));
   return `${name}: ${option instanceof RepeatedOption ? `[${texts.join(', ')}]` : texts.join(',')}  # ${origin.where}`;
 }

@@ -21,6 +21,7 @@ interface WebFlags {
   readonly webJwtLeeway?: number;
   readonly webRead: readonly string[];
   readonly webWrite: readonly string[];
+  readonly webLinks?: true;
   readonly webOpen?: true;
   readonly webValidate?: string;
   readonly webHookTimeout?: number;
@@ -57,7 +58,8 @@ export function addWebAccessOptions(command: Command): Command {
 export function addWebOptions(command: Command): Command {
   command
     .option('--web <port>', 'serve devices and the HTTP API on this port; 0 picks a free one', portOrAny)
-    .option('--web-host <host>', 'the address for --web to listen on (default: that of --host)', host);
+    .option('--web-host <host>', 'the address for --web to listen on (default: that of --host)', host)
+    .option('--web-links', 'accept replicas and clients at the web port, for wss:// addresses; requires certificates');
   return addWebAccessOptions(command)
     .option('--web-hook-timeout <duration>', 'the time limit of that check (default: 5s)', duration)
     .option('--web-jwt-leeway <duration>', "how far the issuer's clock may differ (default: 30s)", duration)
@@ -94,6 +96,7 @@ export function webOf(command: Command): WebPortOptions | undefined {
     hosts: flags.webAllowHost,
     jwt: jwtOf(flags),
     open: flags.webOpen,
+    links: flags.webLinks,
     validateFile: flags.webValidate,
     hookTimeoutMs: flags.webHookTimeout,
     resend: flags.webRefuseResend !== true,

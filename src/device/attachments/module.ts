@@ -36,7 +36,7 @@ export interface AttachmentParts {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
-  readonly fetch?: ContentFetch;
+  readonly fetch?: ContentFetch | undefined;
   /** Called when `uploads` or `problems` may have changed. */
   readonly changed: () => void;
 }

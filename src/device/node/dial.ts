@@ -1,24 +1,105 @@
+import { describeStepFailure, StepError } from '../../base/step-error.js';
+import { dialedFetch, type HttpRequest, webFailureOf } from '../../net/dial-http.js';
 import { DialedWebSocket } from '../../net/dial-websocket.js';
 import { fetchFromAnyAddress } from '../../net/fetch.js';
+import { LARGE_REQUEST_BYTES_MIN, LOOKUP_MS_MAX } from '../../net/limits.js';
+import { isLookupSlow } from '../../net/lookup.js';
+import type { HttpProxy } from '../../net/proxy.js';
+import { Cuts } from '../../net/silence-watch.js';
 import { ZLIB_DEFLATE } from '../../net/zlib-deflate.js';
 import { MESSAGE_BYTES_MAX } from '../protocol/limits.js';
 import type { Dial } from '../protocol/messages.js';
 import { dialWith } from '../transport.js';
 
-class DeviceSocket extends DialedWebSocket {
-  constructor(url: string) {
-    super(url, [], { maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false });
+/** The messages that a server owes a device. Only meanwhile is the connection watched, so an idle one costs nothing. */
+class Owed {
+  #replies = 0;
+  /** True if the last message was large, so that a download probably continues. */
+  #isDownloading = false;
+
+  get isAny(): boolean {
+    return this.#replies > 0 || this.#isDownloading;
   }
 
-  /** The closing handshake would keep the process alive for 30 seconds if the server is unreachable. */
-  override close(): void {
-    this.terminate();
+  sent(text: string): void {
+    if (!/^\{"type":"(?:ack|writers)"/.test(text)) this.#replies += 1;
+  }
+
+  received(text: string): void {
+    const isState = text.startsWith('{"type":"state"');
+    if (isState) this.#isDownloading = text.length >= LARGE_REQUEST_BYTES_MIN;
+    else this.#replies = Math.max(this.#replies - 1, 0);
+  }
+
+  clear(): void {
+    this.#replies = 0;
+    this.#isDownloading = false;
   }
 }
 
-/** A polling channel begins with `open`, which may be repeated: an unused channel expires. */
-export const dial: Dial = dialWith(
-  DeviceSocket,
-  (url, init) => fetchFromAnyAddress(url, init, url.endsWith('/open')),
-  ZLIB_DEFLATE,
-);
+/** Returns the HTTP client of a device. A polling channel begins with `open`, which may be repeated: an unused channel expires. */
+export function fetchThrough(proxy: HttpProxy | undefined): (url: string, init: HttpRequest) => Promise<Response> {
+  return async (url, init) => {
+    try {
+      if (proxy !== undefined) return await dialedFetch(new URL(url), init, proxy);
+      return await fetchFromAnyAddress(url, init, url.endsWith('/open'));
+    } catch (cause) {
+      if (init.signal.aborted) throw cause;
+      const { step, why, advice } = webFailureOf(cause);
+      const message = `${new URL(url).origin}: ${describeStepFailure({ step, text: why })}`;
+      throw new StepError(step, 'ERR_CONN', message, { cause, advice: advice.replace('--proxy', 'the option proxy') });
+    }
+  };
+}
+
+/** Returns the function that connects one device. */
+export function dialThrough(proxy: HttpProxy | undefined): Dial {
+  const route = { proxy, cuts: new Cuts() };
+  const owed = new Owed();
+
+  class DeviceSocket {
+    readonly #socket: DialedWebSocket;
+
+    constructor(url: string) {
+      this.#socket = new DialedWebSocket(url, [], { maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false }, route);
+      this.#socket.awaitsReply = () => owed.isAny;
+      this.#socket.on('alive', () => owed.clear());
+    }
+
+    set binaryType(type: string) {
+      this.#socket.binaryType = type as 'arraybuffer';
+    }
+
+    addEventListener(type: 'open' | 'message' | 'error' | 'close', listener: (event: object) => void): void {
+      this.#socket.addEventListener(type, listener);
+    }
+
+    send(message: string | Uint8Array): void {
+      this.#socket.sendWatched(message);
+    }
+
+    /** The closing handshake would keep the process alive for 30 seconds if the server is unreachable. */
+    close(): void {
+      this.#socket.terminate();
+    }
+  }
+
+  const dial = dialWith(DeviceSocket, fetchThrough(proxy), ZLIB_DEFLATE);
+  return (server, events) => {
+    owed.clear();
+    const message = (text: string): void => {
+      owed.received(text);
+      events.message(text);
+    };
+    const channel = dial(server, { message, closed: (error) => events.closed(error) });
+    const lookupMs = (): number => (proxy === undefined && isLookupSlow(new URL(server).hostname) ? LOOKUP_MS_MAX : 0);
+    return {
+      ...channel,
+      graceMs: () => (channel.graceMs?.() ?? 0) + lookupMs(),
+      send: (text) => {
+        owed.sent(text);
+        channel.send(text);
+      },
+    };
+  };
+}

@@ -1,14 +1,14 @@
 /** `import { openDevice } from 'barista/device'` in Node.js. */
 import { BaristaError, messageOf } from '../../base/errors.js';
+import { HttpProxy } from '../../net/proxy.js';
 import type { Device, DeviceOptions } from '../api.js';
 import { openOn, type Platform } from '../open.js';
-import { dial } from './dial.js';
+import { dialThrough, fetchThrough } from './dial.js';
 
 export { binary } from '../../client/session/binary-codec.js';
 export * from '../exports.js';
 
-const NODE: Platform = {
-  dial,
+const NODE: Omit<Platform, 'dial'> = {
   openStorage: async (name, user, { dataDir }) => {
     if (typeof dataDir === 'string' && dataDir !== '') {
       // A framework also evaluates a page's imports on its server, which may be deployed without native addons.
@@ -31,6 +31,8 @@ const NODE: Platform = {
  * Opens a device. It needs no network, and syncs in the background until it is closed. Rejects with ERR_OPTION for an
  * invalid option, ERR_STORAGE or ERR_CORRUPT, and in Node.js with ERR_LOCKED if the device is open already.
  */
-export function openDevice(options: DeviceOptions): Promise<Device> {
-  return openOn(NODE, options);
+export async function openDevice(options: DeviceOptions): Promise<Device> {
+  // A JavaScript program can pass anything, which `openOn` reports.
+  const proxy = HttpProxy.of((options as DeviceOptions | null)?.proxy);
+  return openOn({ ...NODE, dial: dialThrough(proxy), fetch: fetchThrough(proxy) }, options);
 }

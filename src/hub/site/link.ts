@@ -2,9 +2,12 @@ import { randomInt, type X509Certificate } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { checkServerIdentity, type PeerCertificate, TLSSocket } from 'node:tls';
 import type { WebSocket } from 'ws';
-import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
+import { BaristaError, isErrorCode, toBaristaError } from '../../base/errors.js';
+import { describeStepFailure, type Step, StepError } from '../../base/step-error.js';
 import { DeflateHistory } from '../../net/deflate-history.js';
+import { webFailureOf } from '../../net/dial-http.js';
 import { DialedWebSocket } from '../../net/dial-websocket.js';
+import { Cuts } from '../../net/silence-watch.js';
 import { chainOfPeer, firstExpiry, issuersOf } from '../../net/tls/chain.js';
 import { CredentialFiles } from '../../net/tls/credential-files.js';
 import { TrafficMeter } from '../../net/traffic-meter.js';
@@ -32,9 +35,11 @@ import { type HubOptions, workerUrlsOf } from './options.js';
 
 const REFUSAL_BYTES_MAX = 4_096;
 const CONNECTION_ADVICE =
-  'Check the address, and that `barista hub serve` runs there. The replica retries automatically.';
+  'Check the address, and that `barista hub serve` runs there. If the network requires a proxy, set --proxy. The replica retries automatically.';
+const STATUS_ADVICE =
+  'That is not the answer of a worker. Check the address, the reverse proxy, and whether this network has a login page.';
 const TLS_ADVICE =
-  "Pass the CA of the worker's certificate with --hub-ca (library: hubCa). For a worker without TLS, use ws://HOST:PORT.";
+  "Check whether this network has a login page or a filter. If not, pass the CA of the worker's certificate with --hub-ca (library: hubCa). For a worker without TLS, use ws://HOST:PORT.";
 
 interface Pending {
   resolve(message: Message<unknown>): void;
@@ -54,7 +59,8 @@ export class HubLink implements HubCalls {
   /** The certificate of the last worker, with its issuers. */
   #chain: readonly X509Certificate[] = [];
   #turn: number;
-  #socket: WebSocket | null = null;
+  #socket: DialedWebSocket | null = null;
+  readonly #cuts = new Cuts();
   /** Null unless the worker of the connection has agreed to be quiet. */
   #heads: { readonly sent: DeflateHistory; readonly received: DeflateHistory } | null = null;
   #pending: Pending | null = null;
@@ -83,7 +89,7 @@ export class HubLink implements HubCalls {
       const bytes = encodeMessage(request, rows, isRoutine(request) ? this.#heads?.sent : undefined);
       this.#calls += 1;
       if (this.#socket === null) this.#connect(bytes);
-      else this.#socket.send(bytes);
+      else this.#socket.sendWatched(bytes);
       this.#pending = { resolve: resolve as Pending['resolve'], reject };
     });
   }
@@ -118,24 +124,30 @@ export class HubLink implements HubCalls {
     const { own, pem } = this.#own?.current() ?? {};
     const { cert, key } = pem ?? {};
     const lift = Buffer.from(this.lift() ?? '');
-    const socket = new DialedWebSocket(url, [SUBPROTOCOL], {
-      headers: {
-        [SITE_HEADER]: encodeURIComponent(this.#site),
-        [QUIET_HEADER]: '1',
-        ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
-        ...(own == null ? {} : { [CERTIFICATE_HEADER]: own.raw.toString('base64') }),
-        ...(lift.length === 0 || lift.length > LIFT_BYTES_MAX ? {} : { [LIFT_HEADER]: lift.toString('base64') }),
+    const socket = new DialedWebSocket(
+      url,
+      [SUBPROTOCOL],
+      {
+        headers: {
+          [SITE_HEADER]: encodeURIComponent(this.#site),
+          [QUIET_HEADER]: '1',
+          ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
+          ...(own == null ? {} : { [CERTIFICATE_HEADER]: own.raw.toString('base64') }),
+          ...(lift.length === 0 || lift.length > LIFT_BYTES_MAX ? {} : { [LIFT_HEADER]: lift.toString('base64') }),
+        },
+        handshakeTimeout: SILENCE_MS_MAX,
+        maxPayload: MESSAGE_BYTES_MAX,
+        perMessageDeflate: false,
+        autoPong: false,
+        cert,
+        key,
+        ...(this.#trusted === null
+          ? {}
+          : { ca: this.#trusted.current().pem.ca, checkServerIdentity: checkWorker as never }),
       },
-      handshakeTimeout: SILENCE_MS_MAX,
-      maxPayload: MESSAGE_BYTES_MAX,
-      perMessageDeflate: false,
-      autoPong: false,
-      cert,
-      key,
-      ...(this.#trusted === null
-        ? {}
-        : { ca: this.#trusted.current().pem.ca, checkServerIdentity: checkWorker as never }),
-    });
+      { proxy: this.#options.proxy, cuts: this.#cuts },
+    );
+    socket.awaitsReply = () => this.#pending !== null;
     this.#socket = socket;
     socket
       .once('upgrade', (response) => {
@@ -147,7 +159,7 @@ export class HubLink implements HubCalls {
         if (isQuiet) this.#heads = { sent: new DeflateHistory(), received: new DeflateHistory() };
         keepAlive(socket, response.socket, isQuiet ? () => this.#pending && this.#calls : null);
       })
-      .once('open', () => socket.send(first))
+      .once('open', () => socket.sendWatched(first))
       .once('unexpected-response', (_request, response) => {
         this.meter.watch(response.socket);
         void refusalIn(response, url).then((error) => this.#drop(socket, error));
@@ -202,21 +214,23 @@ async function refusalIn(response: IncomingMessage, url: URL): Promise<BaristaEr
       if (body.length > REFUSAL_BYTES_MAX) break;
     }
     const failure = JSON.parse(body);
-    if (typeof failure.code === 'string') return errorOf(failure);
+    if (typeof failure.code === 'string' && isErrorCode(failure.code)) return errorOf(failure);
   } catch {
     // The response is not a worker's.
   }
-  return connectionError(url, `HTTP status ${response.statusCode}`);
+  return stepError(url, 'proxy', `HTTP status ${response.statusCode}`, STATUS_ADVICE);
 }
 
 function connectionError(url: URL, cause: unknown): BaristaError {
-  const reason = messageOf(cause).trim();
-  const isTls = /certificate|SSL routines/i.test(reason);
-  const advice = isTls ? TLS_ADVICE : CONNECTION_ADVICE;
-  return new BaristaError(isTls ? 'ERR_TLS' : 'ERR_CONN', `cannot reach the hub at ${url.origin}: ${reason}`, {
-    cause,
-    advice,
-  });
+  const { step, why, advice } = webFailureOf(cause);
+  const own = step === 'tls' ? TLS_ADVICE : step === 'connection' ? CONNECTION_ADVICE : advice;
+  return stepError(url, step, why, own, cause);
+}
+
+function stepError(url: URL, step: Step, text: string, advice: string, cause?: unknown): BaristaError {
+  const code = step === 'tls' && /certificate|SSL routines|not TLS/i.test(text) ? 'ERR_TLS' : 'ERR_CONN';
+  const message = `cannot reach the hub at ${url.origin}: ${describeStepFailure({ step, text })}`;
+  return new StepError(step, code, message, { cause, advice });
 }
 
 function closed(): BaristaError {

@@ -1,6 +1,7 @@
 import { isIP } from 'node:net';
 import { BaristaError } from '../../base/errors.js';
 import { quoted } from '../../base/printable.js';
+import type { HttpProxy } from '../../net/proxy.js';
 import type { Pace } from '../limits.js';
 
 /** How a replica reaches its hub. */
@@ -11,6 +12,7 @@ export interface HubOptions {
   readonly token?: string | undefined;
   /** The CA of the workers' certificates, as a file path or in PEM; absent: the system's CAs. */
   readonly ca?: string | undefined;
+  readonly proxy?: HttpProxy | undefined;
   readonly pace?: Pace | undefined;
 }
 

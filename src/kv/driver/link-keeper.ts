@@ -341,6 +341,7 @@ export class LinkKeeper {
       for (const known of kept.addresses.all) driver.peers.delete(formatAddress(known));
       // A peer that cannot reach this replica shows its vector only here.
       driver.heardOf(peer, seen);
+      driver.linkTo(peer)?.contact.heardOfFailure(theirs?.failures?.find(({ direction }) => direction === 'receive'));
       // The peer's link works, and yet the peer has no writes from here: its link leads to another machine with this
       // id.
       const isOthers = theirs !== undefined && kept.calm >= DUPLICATE_AFTER_CHECKS && !driver.isKnownIn(seen);
@@ -383,7 +384,7 @@ export class LinkKeeper {
       return;
     }
     unmetBecause.set(nameOf(kept), error);
-    if (isRejection(error.code)) kept.addresses.rejected(kept.tried, this.#parts.clock.now());
+    if (isRejection(error)) kept.addresses.rejected(kept.tried, this.#parts.clock.now());
     // An existing link reports an unreachable peer itself.
     const isTold = mayBeElsewhere(error.code) && kept.id !== null && this.#parts.driver.linkTo(kept.id) !== undefined;
     const isRetired = kept.id !== null && this.#parts.driver.isRetired(kept.id);

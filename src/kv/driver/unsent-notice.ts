@@ -1,6 +1,7 @@
 import { adviceOf, type BaristaError, type ErrorCode } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
 import { isUnreachable } from '../../base/retry/failures.js';
+import { describeStepFailure, StepError, stepFailureOf } from '../../base/step-error.js';
 import { VersionVector } from '../core/model/version-vector.js';
 import type { UnsentCount } from '../core/replica/unsent-writes.js';
 import type { KvOperation } from '../machine/kv.js';
@@ -103,9 +104,13 @@ export class UnsentNotice {
     if (links.length === 0) return unmet.length === 0 ? null : this.#unmetReason(unmet);
     if (first !== undefined)
       return unmet.includes(first.peer) ? this.#unmetReason([first.peer], first) : failureReason(first);
+    for (const { peer, contact } of links) {
+      const failure = contact.failures.find(({ direction }) => direction === 'send');
+      if (failure !== undefined) return `on the way to replica ${peer}, ${describeStepFailure(failure)}`;
+    }
     const asking = links.find(({ contact }) => contact.wasAsked(ASKED_MS));
     if (asking !== undefined) {
-      return `replica ${asking.peer} requests them, but has accepted none. If that persists, run \`barista status\` there: its disk may be full, or its drift limit exceeded`;
+      return `replica ${asking.peer} requests them, but has accepted none. If that persists, run \`barista status\` there: it shows whether the transfer, its disk or its drift limit is the cause`;
     }
     return 'no peer requests them. Check that peers can reach this replica at its listening or --advertise address';
   }
@@ -123,7 +128,11 @@ export class UnsentNotice {
       .find(({ code }) => !isUnreachable(code));
     if (refusal !== undefined) return `${refusal.message}. ${refusal.advice}`;
     if (failing !== undefined && !isUnreachable(failing.lastError)) return failureReason(failing);
-    return `${unmet.join(', ')} has never been reachable. Check the address`;
+    const seen = unmet
+      .flatMap((peer) => this.#parts.unmetBecause.get(peer) ?? [])
+      .find((error) => StepError.stepOf(error) !== null);
+    const never = `${unmet.join(', ')} has never been reachable`;
+    return seen === undefined ? `${never}. Check the address` : `${never}: ${describeStepFailure(stepFailureOf(seen))}`;
   }
 }
 

@@ -70,6 +70,19 @@ export function checkServer(
   );
 }
 
+/** True if a trusted CA has issued the certificate to the replica `expected`, or to any if that is null. It may have expired. */
+export function isCertified(
+  presented: X509Certificate | undefined,
+  { authorities }: Credentials,
+  expected: string | null,
+): boolean {
+  if (presented === undefined) return false;
+  const { principal } = subjectOf(presented);
+  if (principal?.kind !== 'replica') return false;
+  const isExpected = expected === null || baseIdOf(principal.id as ReplicaId) === baseIdOf(expected as ReplicaId);
+  return isExpected && issuersOf(chainOfPeer(presented), authorities, Date.now()) !== null;
+}
+
 /** Throws unless the certificate is from a trusted CA, for this cluster, and currently valid. */
 function checkCertificate(
   presented: X509Certificate,

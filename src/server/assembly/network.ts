@@ -55,7 +55,13 @@ export async function listen(assembly: Assembly, store: Store, { host, port }: A
       reach: (expects) => {
         const address = driver.linkTo(expects)?.address;
         if (address === undefined) return null;
-        return new ReplicaConnection({ address, secure: control?.dialer, expects, isBudgeted: true });
+        return new ReplicaConnection({
+          address,
+          secure: control?.dialer,
+          proxy: options.proxy,
+          expects,
+          isBudgeted: true,
+        });
       },
     }),
   );
@@ -137,7 +143,8 @@ export async function openLinks(assembly: Assembly, store: Store, listening: Add
   const shared = { driver, cluster, origin, reach, clock: { now: environment.steady }, timers, log };
   const keeper = new LinkKeeper(peers, {
     ...shared,
-    reachedFrom: (peer, done) => (advertised === null ? reachedFrom(peer, listening, done) : done(succeed(advertised))),
+    reachedFrom: (peer, done) =>
+      advertised === null ? reachedFrom(peer, listening, done, options.proxy) : done(succeed(advertised)),
     store: store.data.links,
     // A peer configured without an id must be probed for it.
     probes: options.antiEntropyMs !== null || peers.some(({ id }) => id === null),

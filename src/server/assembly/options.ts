@@ -7,6 +7,7 @@ import type { HubOptions } from '../../hub/site/options.js';
 import type { FirstSyncMode } from '../../kv/core/anti-entropy/first-sync.js';
 import type { Peer } from '../../kv/driver/link-keeper.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
+import type { HttpProxy } from '../../net/proxy.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import type { DataOptions } from '../data.js';
 import type { WebPortOptions } from '../web/options.js';
@@ -33,6 +34,8 @@ export interface ReplicaOptions extends DataOptions {
   readonly peers: readonly Peer[];
   /** The address at which peers reach the replica; null: the one it listens on. */
   readonly advertised: Address | null;
+  /** The proxy for peers and a hub beyond the local network; absent: none. */
+  readonly proxy?: HttpProxy | undefined;
   /** True if a master runs the replica. The master then assigns its incarnations and manages its links. */
   readonly hasMaster: boolean;
   /** The merge procedures that the replica knows. More may be registered later. */

@@ -134,6 +134,11 @@ export interface ServeDevicesOptions extends WebAccessOptions {
 export interface WebOptions extends WebAccessOptions {
   /** A port on localhost, or `host:port`. Port 0 picks a free one. */
   readonly listen: number | string;
+  /**
+   * True to accept replicas and clients at this port too, so that they can use a `wss://` address. Requires the replica's
+   * `tls` and `listen`. Without `jwt`, `authorize` or `open`, the port serves nothing else. Default: false.
+   */
+  readonly links?: boolean | undefined;
   /** Serves HTTPS with this certificate chain and key, as file paths or PEM strings. Default: HTTP. */
   readonly tls?: { readonly cert: string; readonly key: string } | undefined;
 }

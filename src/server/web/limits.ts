@@ -41,6 +41,8 @@ export const HEADER_BYTES_MAX = 24 * 1024;
 export const HEADERS_MS = 30_000;
 /** How long a connection may be idle between requests. It exceeds the 60 seconds of common load balancers. */
 export const KEEP_ALIVE_MS = 65_000;
+/** How long a link over a WebSocket may be idle before the replica sends a pong. Reverse proxies close it after 60 seconds. */
+export const LINK_IDLE_MS = 50_000;
 /** How long a request or response may make no progress. */
 export const STALL_MS = 120_000;
 /** How often the certificate files are read again. */

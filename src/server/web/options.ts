@@ -67,7 +67,7 @@ export function checkServeOptions(options: ServeDevicesOptions): void {
 
 /** Throws ERR_OPTION for invalid options of a web port. */
 export function checkPortOptions({ validateFile: _, ...options }: WebPortOptions): void {
-  check(options, { ...ACCESS, listen: OBJECT, tls: OBJECT }, 'the option web');
+  check(options, { ...ACCESS, listen: OBJECT, tls: OBJECT, links: FLAG }, 'the option web');
   checkAccess(options);
   if (options.tls === undefined) return;
   check(options.tls, { cert: TEXT, key: TEXT }, 'the option web.tls');

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { BaristaError } from '../../base/errors.js';
 import { quoted } from '../../base/printable.js';
-import { isLoopback } from '../../net/compression.js';
+import { isLoopback } from '../../net/local-network.js';
 
 const LOCAL_NAME = /^(?:(?:[a-z0-9-]+\.)*localhost|127(?:\.\d{1,3}){3}|\[::1\])$/;
 const HOST = /^([a-z0-9._-]+|\[[0-9a-f:.]+\])(?::\d{1,5})?$/;

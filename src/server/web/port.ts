@@ -6,9 +6,9 @@ import { createSecureContext } from 'node:tls';
 import { formatAddress } from '../../base/address.js';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
-import { isLoopback } from '../../net/compression.js';
 import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
 import { listenAt } from '../../net/listen.js';
+import { isLoopback } from '../../net/local-network.js';
 import { endOfPem } from '../../net/tls/expiry.js';
 import { limitUpgrades, serveWithoutUpgrade } from '../../net/upgrade.js';
 import type { WebEndpoint } from './endpoint.js';
@@ -22,6 +22,7 @@ import {
   KEEP_ALIVE_MS,
   STALL_MS,
 } from './limits.js';
+import { type AcceptLink, asksForLink, upgradeToLink } from './links.js';
 import type { WebPortOptions } from './options.js';
 
 type CertificateFiles = NonNullable<WebPortOptions['tls']>;
@@ -38,7 +39,7 @@ export class WebPort {
   url = '';
   isLocal = true;
   readonly #options: WebPortOptions;
-  readonly #endpoint: WebEndpoint;
+  readonly #endpoint: WebEndpoint | null;
   readonly #log: Log;
   readonly #server: Server;
   /** By the peer's address, which is all that a TLS socket has in common with its TCP socket. */
@@ -47,8 +48,8 @@ export class WebPort {
   #certificate: CertificateFiles | undefined;
   #timer: NodeJS.Timeout | undefined;
 
-  /** Throws ERR_OPTION for an invalid certificate. */
-  constructor(options: WebPortOptions, endpoint: WebEndpoint, log: Log) {
+  /** `endpoint` is null if it serves no devices, and `acceptLink` if it serves no links. Throws ERR_OPTION for an invalid certificate. */
+  constructor(options: WebPortOptions, endpoint: WebEndpoint | null, acceptLink: AcceptLink | null, log: Log) {
     this.#options = options;
     this.#endpoint = endpoint;
     this.#log = log;
@@ -67,10 +68,16 @@ export class WebPort {
     server.setTimeout(STALL_MS);
     server.on('connection', (socket: Socket) => this.#accept(socket));
     server.on('request', (request, response) => this.#serve(request, response));
-    limitUpgrades(server, (request) => endpoint.upgrades(request));
+    limitUpgrades(
+      server,
+      (request) => (acceptLink !== null && asksForLink(request)) || endpoint?.upgrades(request) === true,
+    );
     server.on('upgrade', (request, socket, head) => {
       const tracked = this.#sockets.get(nameOf(request.socket));
-      if (endpoint.upgrade(request, socket, head)) tracked?.forget();
+      if (acceptLink !== null && asksForLink(request)) {
+        tracked?.forget();
+        upgradeToLink(request, socket, head, acceptLink);
+      } else if (endpoint?.upgrade(request, socket, head)) tracked?.forget();
       else serveWithoutUpgrade(server, request, socket, head);
     });
     this.#server = server;
@@ -141,8 +148,9 @@ export class WebPort {
         this.#idle.add(tracked);
       });
     }
-    if (this.#endpoint.request(request, response)) return;
-    sendError(response, new HttpError(404, 'ERR_NOT_FOUND', 'this is the web port of a Barista replica; try /keys'));
+    if (this.#endpoint?.request(request, response)) return;
+    const hint = this.#endpoint === null ? 'it serves only links' : 'try /keys';
+    sendError(response, new HttpError(404, 'ERR_NOT_FOUND', `this is the web port of a Barista replica; ${hint}`));
   }
 }
 

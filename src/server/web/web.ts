@@ -5,6 +5,7 @@ import type { DeviceCounts } from '../../device/service/ports.js';
 import { throttledLog } from '../../net/throttled-log.js';
 import type { DeviceServer, HttpServer, ServeDevicesOptions, WebAccessOptions } from './api.js';
 import { WebEndpoint, type WebHost } from './endpoint.js';
+import type { AcceptLink } from './links.js';
 import { mount } from './mount.js';
 import { checkPortOptions, checkServeOptions, hasAccessRule, noAccessRule, type WebPortOptions } from './options.js';
 import { WebPort } from './port.js';
@@ -54,19 +55,25 @@ export class Web {
     return sum;
   }
 
-  /** Opens the replica's own port. If it rejects, `close` releases the port. */
-  async listen(options: WebPortOptions): Promise<void> {
+  /** Opens the replica's own port. If it rejects, `close` releases the port. `acceptLink` is that of the main port. */
+  async listen(options: WebPortOptions, acceptLink?: AcceptLink): Promise<void> {
     checkPortOptions(options);
     const { log } = this.#host;
     const validate = options.validateFile === undefined ? options.validate : await loadValidate(options.validateFile);
-    const endpoint = await this.#open({ ...options, validate });
-    const port = new WebPort(options, endpoint, log);
-    this.#endpoints.set(endpoint, () => port.close());
-    await port.listen();
+    const links = options.links === true ? acceptLink : null;
+    if (links === undefined) {
+      throw new BaristaError('ERR_OPTION', '--web-links (library: web.links) requires certificates and a main port', {
+        advice: 'Add --tls-cert (library: tls and listen). Only its certificate authenticates a peer behind a proxy.',
+      });
+    }
+    const endpoint = links !== null && !hasAccessRule(options) ? null : await this.#open({ ...options, validate });
+    const port = new WebPort(options, endpoint, links, log);
     this.#port = port;
+    if (endpoint !== null) this.#endpoints.set(endpoint, () => undefined);
+    await port.listen();
     this.#url = port.url;
     // Only the bound address shows what a host name stands for. Until here, the endpoint has refused other machines.
-    if (port.isLocal) return;
+    if (port.isLocal || endpoint === null) return;
     if (!hasAccessRule(options))
       throw noAccessRule(`other machines can reach the replica at ${formatAddress(options.listen)}`);
     if (options.open !== true && options.tls === undefined) {
@@ -112,6 +119,7 @@ export class Web {
   close(): void {
     this.#isClosed = true;
     for (const endpoint of this.endpoints) this.#close(endpoint);
+    this.#port?.close();
   }
 
   async #open(options: ServeDevicesOptions): Promise<WebEndpoint> {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { SignJWT } from 'jose';
 import { onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { dial as nodeDial } from '../../../src/device/node/dial.js';
+import { dialThrough } from '../../../src/device/node/dial.js';
 import { openOn } from '../../../src/device/open.js';
 import { PORTABLE_DEFLATE } from '../../../src/device/portable-deflate.js';
 import { dialWith as dialOn } from '../../../src/device/transport.js';
@@ -42,7 +42,7 @@ export async function webReplica(web = {}, more = {}) {
   return Object.assign(replica, { warnings, stored });
 }
 
-export async function deviceAt(server, { dial = nodeDial, ...options } = {}) {
+export async function deviceAt(server, { dial = dialThrough(undefined), ...options } = {}) {
   const platform = { dial, start: ({ core }) => core.lead(true) };
   const defaults = { name: 'pad', user: 'ana', servers: [server].flat(), follow: [''], storage: memoryStorage() };
   const device = await openOn(platform, { ...defaults, ...options });

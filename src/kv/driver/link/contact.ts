@@ -1,8 +1,10 @@
 import { BaristaError, type ErrorCode } from '../../../base/errors.js';
 import type { ReplicaId } from '../../../base/ids.js';
 import { HeldPoll } from '../../../base/long-poll.js';
+import type { Outcome } from '../../../base/outcome.js';
 import { isUnreachable, mayBeElsewhere } from '../../../base/retry/failures.js';
-import type { OneWay } from '../../core/messages/admin.js';
+import { StepError, type StepFailure, stepFailureOf } from '../../../base/step-error.js';
+import type { LinkFailure, OneWay } from '../../core/messages/admin.js';
 import type { Drift } from '../../core/messages/messages.js';
 import type { DriverContext } from '../context.js';
 import { FailureLog } from '../loop/failure-log.js';
@@ -26,6 +28,11 @@ export class Contact {
   #lastError: ErrorCode | null = null;
   /** The message of the last pull that failed. */
   lastMessage = '';
+  /** The errors of the last pull over the link's own connection, and of the last push; null if it succeeded. */
+  #pullError: BaristaError | null = null;
+  #pushError: BaristaError | null = null;
+  /** Why the peer cannot pull from this replica, as its status said; null if it has pulled since. */
+  #failureAtPeer: StepFailure | null = null;
   /** True if the last pull over the link's own connection succeeded. */
   works = false;
   /** The write, too far ahead of the time of day, that the pull waits for; null if it does not wait. */
@@ -73,8 +80,34 @@ export class Contact {
 
   /** True if the last pull failed for a reason that a prompt retry is unlikely to remove. */
   get isFailing(): boolean {
-    const { lastError } = this;
-    return mayBeElsewhere(lastError) || isRejection(lastError);
+    return mayBeElsewhere(this.lastError) || this.isRejected;
+  }
+
+  /** True if the peer itself has rejected the last pull. */
+  get isRejected(): boolean {
+    return this.lastError !== null && this.#pullError !== null && isRejection(this.#pullError);
+  }
+
+  /** The step that fails, for each direction in which no writes travel. */
+  get failures(): readonly LinkFailure[] {
+    const receive = this.lastError === null ? null : failureOf(this.#pullError);
+    const send = this.pushes ? failureOf(this.#pushError) : this.works ? this.#failureAtPeer : null;
+    return [
+      ...(receive === null ? [] : [{ direction: 'receive', ...receive } as const]),
+      ...(send === null ? [] : [{ direction: 'send', ...send } as const]),
+    ];
+  }
+
+  /** Records why the peer cannot pull, as its own status says. A pull may have overtaken that status. */
+  heardOfFailure(failure: StepFailure | undefined): void {
+    this.#failureAtPeer =
+      failure === undefined || this.wasAsked(LOG_AFTER_MS)
+        ? null
+        : { step: failure.step, text: `replica ${this.#peer} reports: ${failure.text}` };
+  }
+
+  pushEnded(outcome: Outcome<void>): void {
+    this.#pushError = outcome.ok ? null : outcome.error;
   }
 
   /** Records that the peer pulls, so that nothing need be pushed to it. */
@@ -82,6 +115,8 @@ export class Contact {
     this.signs += 1;
     this.#askedAt = this.#now;
     this.pushes = false;
+    this.#failureAtPeer = null;
+    this.#pushError = null;
     this.heartbeat.acknowledge();
   }
 
@@ -94,10 +129,12 @@ export class Contact {
   batchApplied(route: Route, size: number): void {
     const peer = this.#peer;
     if (route !== 'bundle') this.signs += 1;
+    if (route === 'pushed') this.#failureAtPeer = null;
     if (size > 0) this.arrivedAt = Math.floor(this.#now);
     if (route === 'own') {
       this.works = true;
       this.#lastError = null;
+      this.#pullError = null;
       this.#peerPushedAt = null;
     } else if (route === 'pushed') this.#peerPushedAt = this.#now;
     const lastedMs = this.#failures.succeeded(this.#now);
@@ -119,6 +156,7 @@ export class Contact {
     this.works = true;
     this.drift = { origin, aheadMs };
     this.#lastError = 'ERR_CLOCK_DRIFT';
+    this.#pullError = null;
     const what = `replica ${this.#peer} has a write of ${origin} that is ${aheadMs} ms ahead of the time of day`;
     this.lastMessage = what;
     const fields = { peer: this.#peer, code: 'ERR_CLOCK_DRIFT', origin, aheadMs };
@@ -127,11 +165,13 @@ export class Contact {
   }
 
   /** Records that a pull over the link's own connection has failed. */
-  failed({ code, message }: BaristaError): void {
+  failed(error: BaristaError): void {
+    const { code, message } = error;
     const peer = this.#peer;
-    if (!isUnreachable(code)) this.signs += 1;
+    if (!isUnreachable(code) && StepError.stepOf(error) === null) this.signs += 1;
     this.works = false;
     this.#lastError = code;
+    this.#pullError = error;
     this.lastMessage = message;
     const isLogged = this.oneWay !== 'in' && !this.#isRetired() && this.#failures.failed(this.#now);
     if (isLogged) this.#context.log.warn({ peer, code }, `cannot pull from replica ${peer}, retrying: ${message}`);
@@ -140,6 +180,13 @@ export class Contact {
   get #now(): number {
     return this.#context.clock.now();
   }
+}
+
+/** A simulated network has no steps, so its failures name none. */
+function failureOf(error: BaristaError | null): StepFailure | null {
+  return error === null || (isUnreachable(error.code) && StepError.stepOf(error) === null)
+    ? null
+    : stepFailureOf(error);
 }
 
 /** How the batches of a pull arrive: over the link's own connection, over one that the peer has opened, or from a bundle. */

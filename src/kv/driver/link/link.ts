@@ -46,7 +46,12 @@ export class Link<Op> {
     this.#connection = connection;
     const contact = new Contact(peer, context, () => steps.isRetired(peer));
     const pulls = new Pulls({ peer, connection, steps, context, contact });
-    const pusher = new Pusher(contact, context.clock, (done) => steps.push(connection, done));
+    const pusher = new Pusher(contact, context.clock, (done) =>
+      steps.push(connection, (outcome) => {
+        contact.pushEnded(outcome);
+        done(outcome);
+      }),
+    );
     this.contact = contact;
     this.pulls = pulls;
     this.#pusher = pusher;

@@ -1,7 +1,8 @@
-import type { ErrorCode } from '../../../base/errors.js';
+import type { BaristaError, ErrorCode } from '../../../base/errors.js';
+import { StepError } from '../../../base/step-error.js';
 
 /** The errors with which a peer that can be reached rejects the link, until an operator acts. */
-const REJECTIONS: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>(['ERR_TLS', 'ERR_NOT_LINKED', 'ERR_DENIED']);
+const REJECTIONS: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['ERR_TLS', 'ERR_NOT_LINKED', 'ERR_DENIED']);
 
 /** The longest interval between attempts that are rejected. Each costs about 3 kB, for its TLS handshake. */
 export const REJECTED_MS_MAX = 30 * 60_000;
@@ -9,8 +10,9 @@ const FIRST_MS = 250;
 /** At this rate, the interval is a third of the time that all earlier attempts took. */
 const GROWTH = 4 / 3;
 
-export function isRejection(code: ErrorCode | null): boolean {
-  return REJECTIONS.has(code);
+/** A failure at an earlier step may come from a login page or a filter, which is gone without notice. */
+export function isRejection(error: BaristaError): boolean {
+  return REJECTIONS.has(error.code) && (StepError.stepOf(error) ?? 'admission') === 'admission';
 }
 
 /**

@@ -172,7 +172,7 @@ export class Schedule<Op> {
   }
 
   get #rejectedMs(): number {
-    return isRejection(this.#parts.contact.lastError) ? delayAfterRejections(this.#rejections) : 0;
+    return this.#parts.contact.isRejected ? delayAfterRejections(this.#rejections) : 0;
   }
 
   #awaitTick(periodMs: number): void {
@@ -211,7 +211,7 @@ export class Schedule<Op> {
       if (outcome.ok) {
         this.#rejections = 0;
         if (wantsPush) pusher.pushSoon();
-      } else if (isRejection(outcome.error.code) && !steps.isRevoked(peer)) this.#rejections += 1;
+      } else if (isRejection(outcome.error) && !steps.isRevoked(peer)) this.#rejections += 1;
       // A replica whose disk is full cannot pull, but may have the only copy of its writes.
       else if (outcome.error.code === 'ERR_STORAGE' && !hasAll()) pusher.pushSoon();
       done();

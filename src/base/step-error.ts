@@ -1,0 +1,71 @@
+import { adviceOf, BaristaError, type ErrorCode, isError } from './errors.js';
+
+/** The steps of an exchange with a server, in their order. */
+export type Step = 'lookup' | 'connection' | 'proxy' | 'tls' | 'admission' | 'transfer';
+
+/** What to try if a step fails. Each names checks, and asserts no cause. */
+export const STEP_ADVICE: Readonly<Record<Step, string>> = {
+  lookup: "Check the host name, and this machine's name servers. If the network requires a proxy, set --proxy.",
+  connection:
+    'Check the address, that the server runs, and that no firewall blocks the port. If the network requires a proxy, set --proxy.',
+  proxy: 'Check the address of the proxy, and that it allows this host and port.',
+  tls: 'Check the address and the certificates, and whether this network has a login page or a filter.',
+  admission: 'Check the certificates, links and permissions on both sides.',
+  transfer:
+    'Check the network and the load of the server. If only large messages fail, lower the MTU (docs/operate/networks.md).',
+};
+
+/** A failure that this side has seen on the network, as opposed to an error in a server's reply. */
+export class StepError extends BaristaError {
+  readonly #step: Step;
+
+  constructor(
+    step: Step,
+    code: ErrorCode,
+    message: string,
+    details: { readonly cause?: unknown; readonly advice?: string } = {},
+  ) {
+    // After these steps the advice depends on the call, which may have taken effect.
+    const isUnsent = step === 'lookup' || step === 'proxy' || step === 'tls';
+    super(code as 'ERR_CONN', message, { ...(isUnsent && { advice: STEP_ADVICE[step] }), ...details });
+    this.#step = step;
+  }
+
+  /** The step of the error, or of one of its causes; null if none has one. */
+  static stepOf(error: unknown): Step | null {
+    for (let cause = error; isError(cause); cause = cause.cause) {
+      if (cause instanceof StepError) return cause.#step;
+    }
+    return null;
+  }
+}
+
+/** The errors with which one side refuses the other. */
+const OF_ADMISSION: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'ERR_TLS',
+  'ERR_DENIED',
+  'ERR_NOT_LINKED',
+  'ERR_IDENTITY',
+  'ERR_CLUSTER_MISMATCH',
+  'ERR_VERSION_MISMATCH',
+  'ERR_RETIRED',
+]);
+
+/** A failed step as a status shows it. */
+export interface StepFailure {
+  readonly step: Step;
+  /** What was seen, and what to try. */
+  readonly text: string;
+}
+
+export function stepFailureOf(error: BaristaError): StepFailure {
+  const seen = StepError.stepOf(error);
+  const step = seen ?? (OF_ADMISSION.has(error.code) ? 'admission' : 'transfer');
+  const advice = seen !== null && error.advice === adviceOf(error.code) ? STEP_ADVICE[step] : error.advice;
+  return { step, text: `${error.message.replace(/\.$/, '')}. ${advice}` };
+}
+
+/** The failure as a part of a sentence. */
+export function describeStepFailure({ step, text }: StepFailure): string {
+  return `the ${step === 'tls' ? 'TLS' : step} step fails: ${text}`;
+}

@@ -1,4 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
+import type { Piece } from '../../base/flow/flow.js';
 import { type Origin, replicaIdOf } from '../../base/ids.js';
 import { type Done, fail, isRefused, succeed } from '../../base/outcome.js';
 import { reversePull } from '../core/anti-entropy/reverse-pull.js';
@@ -11,8 +12,8 @@ import type { Admission } from './admission.js';
 import type { Answers } from './answers.js';
 import type { EagerSync } from './eager-sync.js';
 import type { Incarnations } from './incarnations.js';
+import { singleFlow } from './link/batch-flow.js';
 import type { Link } from './link/link.js';
-import { type Arrival, Pace } from './loop/pace.js';
 import type { StepContext } from './step-context.js';
 
 type Batch = PullBatch<KvOperation>;
@@ -103,16 +104,16 @@ export class PullHandler {
     });
   }
 
-  /** A peer of an earlier version requests more than may arrive in time, so a pace limits its requests. */
+  /** A peer of an earlier version requests more than may arrive in time, so a flow control limits its requests. */
   #paced(): Serve {
     const { clock, settings } = this.#parts;
-    const pace = new Pace(settings.batchBytesMax);
-    let given: Omit<Arrival, 'at'> | null = null;
+    const flow = singleFlow(settings.batchBytesMax);
+    let given: Piece | null = null;
     return (request, done) => {
       const now = clock.now();
-      if (given !== null) pace.arrived({ ...given, at: now });
-      this.serve({ ...request, bytesMax: Math.min(request.bytesMax, pace.bytes) }, done, (batch) => {
-        given = { askedAt: now, bytes: this.bytesOf(batch), origins: batch.seen.size, isFollowed: false };
+      if (given !== null) flow.arrived(given, now, true);
+      this.serve({ ...request, bytesMax: Math.min(request.bytesMax, flow.pieceBytes) }, done, (batch) => {
+        given = flow.sent(now, this.bytesOf(batch));
         return batch;
       });
     };

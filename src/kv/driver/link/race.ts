@@ -2,7 +2,7 @@ import type { Cancel } from '../../../base/time.js';
 import type { PullBatch, PullRequest } from '../../core/messages/messages.js';
 import { VersionVector } from '../../core/model/version-vector.js';
 import type { DriverContext } from '../context.js';
-import type { Pace } from '../loop/pace.js';
+import type { BatchFlow } from './batch-flow.js';
 
 /*
  * Peers often have the same backlog, and may share one uplink. The rule: a pull that only repeats what another has
@@ -10,13 +10,23 @@ import type { Pace } from '../loop/pace.js';
  *
  * The other may be one long pull, from a peer that has the backlog. Or it may be many short ones, from a neighbour that is
  * itself receiving the backlog and *relays* each step. The replica that is furthest ahead repeats nothing, and never waits.
+ *
+ *     running ◀──2──▶ waiting ◀──3──▶ probing
+ *        └─1─▶ trying ──2──┘
+ *
+ * 1. Another peer is sending the snapshot. The pull fetches pages only to learn the rate of its link, and discards them.
+ * 2. The rate is steady, and the batches are repeats. The wait ends if the others are slower, fail, end, or had their time.
+ * 3. The pull asks for one write, so that both ends know that the link works.
  */
 
 /** The batches at a steady rate after which a pull may wait. It doubles whenever the others turn out to be slower. */
 const STEADY_BATCHES = 3;
 /** A wait lasts at most this multiple of the run before it, since the link may have become faster. */
 const WAIT_FACTOR = 30;
-/** The shortest period over which the others are judged, in milliseconds. */
+/** The part of a waiting pull's rate that the others must keep. A measured rate is the best of a round trip. */
+const KEPT_PART = 0.8;
+/** The others are judged over this many round trips, in which their windows can grow, and at least over this time. */
+const PERIOD_ROUND_TRIPS = 3;
 const PERIOD_MS_MIN = 1_000;
 /** A waiting pull asks for one write this often, in milliseconds, so that both ends know that the link works. */
 const PROBE_MS = 40_000;
@@ -24,9 +34,6 @@ const PROBE_MS = 40_000;
 const RELAYS_MIN = 2;
 /** A snapshot waits for a log with up to this many writes for each of its entries. Beside a longer one, it is a shortcut. */
 const LOG_FACTOR = 2;
-
-/** Why a wait has ended: the others are slower, a probe is due, or the others have ended or had their time. */
-export type Resumption = 'faster' | 'probe' | 'over';
 
 /** The pulls of a replica that have several batches. Restricted peers take no part, since they may send anything. */
 export type Race = Set<Runner>;
@@ -40,14 +47,26 @@ interface Wait {
   periodLeftMs: number;
   /** The bytes of this peer's backlog that the others have delivered in the current period. */
   bytes: number;
+  /** True if another peer is sending the snapshot that this one offers. */
+  isTrial: boolean;
 }
+
+/** Continues a pull that waits. With `takesOver`, it must first become the sender of the snapshot. */
+type Resume = (takesOver: boolean) => void;
+
+type State =
+  /** `steady` counts the batches since the rate has stopped growing. */
+  | { readonly kind: 'running' | 'trying'; readonly since: number; readonly steady: number }
+  | { readonly kind: 'waiting'; readonly wait: Wait; readonly resume: Resume; cancel: Cancel }
+  | { readonly kind: 'probing'; readonly wait: Wait };
 
 /** One pull's part in the race. */
 export class Runner {
   readonly #race: Race;
   readonly #context: DriverContext;
-  readonly #pace: Pace;
+  readonly #flow: BatchFlow;
   readonly #probeMs: number;
+  #state: State;
   /** The peer's vector, the estimate of what it has yet to send, and whether that is a log. */
   #offered = new VersionVector();
   #left = 0;
@@ -59,25 +78,24 @@ export class Runner {
   readonly #relayed = new VersionVector();
   /** The bytes of its last whole step, and of the current one. */
   #stepBytes = { last: 0, open: 0 };
-  #runAt: number;
-  #steady = 0;
   #steadyMin = STEADY_BATCHES;
-  /** Stays set during a probe. */
-  #wait: Wait | null = null;
-  #cancel: Cancel = () => undefined;
-  #resume: ((why: Resumption) => void) | null = null;
 
-  constructor(race: Race, context: DriverContext, pace: Pace, isPushed: boolean) {
+  constructor(race: Race, context: DriverContext, flow: BatchFlow, isPushed: boolean) {
     this.#race = race;
     this.#context = context;
-    this.#pace = pace;
+    this.#flow = flow;
     // A peer that pushes gives up unless the next request comes in time.
     this.#probeMs = isPushed ? context.settings.importPartTimeoutMs / 2 : PROBE_MS;
-    this.#runAt = context.clock.now();
+    this.#state = { kind: 'running', since: context.clock.now(), steady: 0 };
   }
 
   get isWaiting(): boolean {
-    return this.#wait !== null;
+    return 'wait' in this.#state;
+  }
+
+  /** True if the batches that arrive are discarded. */
+  get isTrial(): boolean {
+    return this.#state.kind === 'trying';
   }
 
   /** True if other pulls are delivering. */
@@ -86,14 +104,16 @@ export class Runner {
   }
 
   /** Records a batch that has arrived, and is not the last. True if the pull should wait after it. */
-  arrived(batch: PullBatch<unknown>, isDiscarded: boolean): boolean {
+  arrived(batch: PullBatch<unknown>): boolean {
     this.#race.add(this);
     this.#offered = batch.seen;
     this.#left = batch.left ?? this.#left - (batch.store?.entries ?? batch.writes).length;
     this.#isLog = batch.store === null;
-    if (this.#wait !== null) return true;
-    this.#steady = this.#pace.isGrowing ? 0 : this.#steady + 1;
-    return this.#steady >= this.#steadyMin && (isDiscarded || this.#isRepeat(batch));
+    const state = this.#state;
+    if ('wait' in state) return true;
+    const steady = this.#flow.current.isGrowing ? 0 : state.steady + 1;
+    this.#state = { ...state, steady };
+    return steady >= this.#steadyMin && (this.isTrial || this.#isRepeat(batch));
   }
 
   /** Records that the replica has taken a batch that is not the last. */
@@ -108,40 +128,40 @@ export class Runner {
   /** Records that the replica has taken the last batch. */
   completed(batch: PullBatch<unknown>, bytesOf: () => number): void {
     const wasLong = this.#passed !== null;
-    this.trails();
+    this.#passed = null;
     for (const other of this.#others) {
       if (!wasLong && other.#shareOf(batch) === 0) continue;
       other.#credit(batch, bytesOf());
       other.#relayed.merge(batch.seen);
       other.#relays = other.#relayed.dominates(other.#offered) ? 0 : other.#relays + 1;
-      if (!other.#isRelayed && (wasLong || other.#relays === 0)) other.#end('over');
+      if (!other.#isRelayed && (wasLong || other.#relays === 0)) other.#run('over');
     }
   }
 
-  /** Records that the pull is about to deliver in place of another. */
-  leads(): void {
-    this.#passed = new VersionVector();
-  }
-
-  /** Records that the replica takes no more batches of the pull for now. */
-  trails(): void {
+  /** Records that the replica takes no pages of this pull, because another peer is sending the snapshot. */
+  tries(): void {
+    const state = this.#state;
     this.#passed = null;
+    if ('wait' in state) state.wait.isTrial = true;
+    else this.#state = { ...state, kind: 'trying' };
   }
 
   /** Calls `resume` when the pull should ask again. After a probe, it continues the same wait. */
-  wait(resume: (why: Resumption) => void): void {
-    this.#wait ??= this.#newWait();
-    this.#resume = resume;
-    this.trails();
-    if (this.hasRival) this.#sleep(this.#wait, this.#probeMs);
-    else this.#end('over');
+  wait(resume: Resume): void {
+    const before = this.#state;
+    const wait = 'wait' in before ? before.wait : this.#newWait(before.since);
+    const state: State = { kind: 'waiting', wait, resume, cancel: () => undefined };
+    this.#state = state;
+    this.#passed = null;
+    if (this.hasRival) this.#sleep(state, this.#probeMs);
+    else this.#run('over');
   }
 
   /** Records the end of the pull. If it has failed, those that wait may have waited for it. */
   leave(): void {
-    this.#cancel();
-    this.#wait = this.#resume = null;
-    if (this.#race.delete(this) && this.#passed !== null) for (const other of this.#others) other.#end('over');
+    if (this.#state.kind === 'waiting') this.#state.cancel();
+    this.#state = { kind: 'running', since: 0, steady: 0 };
+    if (this.#race.delete(this) && this.#passed !== null) for (const other of this.#others) other.#run('over');
   }
 
   get #others(): readonly Runner[] {
@@ -169,49 +189,49 @@ export class Runner {
   }
 
   #credit(batch: PullBatch<unknown>, bytes: number): void {
-    if (this.#wait !== null) this.#wait.bytes += bytes * this.#shareOf(batch);
+    if ('wait' in this.#state) this.#state.wait.bytes += bytes * this.#shareOf(batch);
   }
 
-  #newWait(): Wait {
-    const { perMs, waitMs } = this.#pace.shown;
+  #newWait(since: number): Wait {
+    const { bytesPerMs: perMs, roundTripMs } = this.#flow.current;
     // A relay delivers nothing until its step is whole.
     const stepMs = this.#isRelayed && perMs > 0 ? this.#stepBytes.last / perMs : 0;
-    const periodMs = Math.max(2 * waitMs, 2 * stepMs, PERIOD_MS_MIN);
-    const ranMs = Math.max(this.#context.clock.now() - this.#runAt, PERIOD_MS_MIN);
-    return { perMs, periodMs, leftMs: WAIT_FACTOR * ranMs, periodLeftMs: periodMs, bytes: 0 };
+    const periodMs = Math.max(PERIOD_ROUND_TRIPS * roundTripMs, 2 * stepMs, PERIOD_MS_MIN);
+    const leftMs = WAIT_FACTOR * Math.max(this.#context.clock.now() - since, PERIOD_MS_MIN);
+    return { perMs: KEPT_PART * perMs, periodMs, leftMs, periodLeftMs: periodMs, bytes: 0, isTrial: this.isTrial };
   }
 
-  #sleep(wait: Wait, untilProbeMs: number): void {
+  #sleep(state: State & { readonly kind: 'waiting' }, untilProbeMs: number): void {
+    const { wait } = state;
     const ms = Math.min(wait.periodLeftMs, untilProbeMs);
-    this.#cancel = this.#context.timers.after(ms, () => {
+    state.cancel = this.#context.timers.after(ms, () => {
       wait.leftMs -= ms;
       wait.periodLeftMs -= ms;
       if (wait.periodLeftMs <= 0) {
-        if (wait.bytes < wait.perMs * wait.periodMs) return this.#end('faster');
+        if (wait.bytes < wait.perMs * wait.periodMs) return this.#run('faster');
         wait.periodLeftMs = wait.periodMs;
         wait.bytes = 0;
       }
-      if (wait.leftMs <= 0) this.#end('over');
-      else if (ms >= untilProbeMs) this.#end('probe');
-      else this.#sleep(wait, untilProbeMs - ms);
+      if (wait.leftMs <= 0) return this.#run('over');
+      if (ms < untilProbeMs) return this.#sleep(state, untilProbeMs - ms);
+      this.#state = { kind: 'probing', wait };
+      wait.isTrial = false;
+      state.resume(false);
     });
   }
 
-  #end(why: Resumption): void {
-    const resume = this.#resume;
-    if (resume === null) return;
-    this.#resume = null;
-    this.#cancel();
+  /** Ends a wait: this pull is faster than the others, or they have ended or had their time. A probe finds that out later. */
+  #run(why: 'faster' | 'over'): void {
+    const state = this.#state;
+    if (state.kind !== 'waiting') return;
+    state.cancel();
+    this.#state = { kind: 'running', since: this.#context.clock.now(), steady: 0 };
     if (why === 'faster') {
       this.#steadyMin *= 2;
       this.#relays = 0;
     }
-    if (why !== 'probe') {
-      this.#wait = null;
-      this.#steady = 0;
-      this.#runAt = this.#context.clock.now();
-      this.#pace.begin();
-    }
-    resume(why);
+    const takesOver = why === 'faster' && state.wait.isTrial;
+    if (takesOver) this.#passed = new VersionVector();
+    state.resume(takesOver);
   }
 }

@@ -1,0 +1,35 @@
+import { Flow } from '../../../base/flow/flow.js';
+
+/** The most batches in flight. */
+const BATCHES_MAX = 48;
+/** A batch ends before the write that would exceed its size, so the smallest has room for two of 1 kB. */
+const BATCH_BYTES_MIN = 2_200;
+
+/** The flow control for the batches of a peer. */
+function pipelinedFlow(bytesMax: number): Flow {
+  return new Flow({ piecesMax: BATCHES_MAX, pieceBytesMin: BATCH_BYTES_MIN, pieceBytesMax: bytesMax });
+}
+
+/** That for a peer of an earlier edition, which has one batch in flight. Only a long batch fills its link. */
+export function singleFlow(bytesMax: number): Flow {
+  const sizes = { pieceBytesMin: BATCH_BYTES_MIN, pieceBytesMax: bytesMax };
+  return new Flow({ piecesMax: 1, targetMs: 250, targetRoundTrips: 5, ...sizes });
+}
+
+/** The flow control for the pulls from one peer. It outlasts them, so that each begins with what the last has learned. */
+export class BatchFlow {
+  readonly #bytesMax: number;
+  #isPipelined = true;
+  current: Flow;
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+    this.current = pipelinedFlow(bytesMax);
+  }
+
+  /** Records whether the peer takes a request before its last batch has arrived. */
+  pipelines(isPipelined: boolean): void {
+    if (isPipelined !== this.#isPipelined) this.current = (isPipelined ? pipelinedFlow : singleFlow)(this.#bytesMax);
+    this.#isPipelined = isPipelined;
+  }
+}

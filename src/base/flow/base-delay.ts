@@ -2,7 +2,7 @@
 const PERIOD_ROUND_TRIPS = 50;
 const PERIOD_MS_MIN = 10_000;
 /** A measurement counts for two periods, and at least this long. A transfer yields to other traffic for as long. */
-const MEMORY_MS_MIN = 60_000;
+const MEMORY_MS_MIN = 30_000;
 
 interface Period {
   readonly begunAt: number;

@@ -13,7 +13,7 @@ const TARGET_MS_MAX = 30_000;
 const PIECE_MS = 40;
 /** About one packet. Smaller pieces would consist largely of headers. */
 const PIECE_BYTES_MIN = 1_400;
-/** The factor by which the window grows in each round trip without a queue: at first, and at most. */
+/** The factor by which the window grows in each round trip without a queue: after a queue, and at most. */
 const GAIN_MIN = 1.2;
 const GAIN_MAX = 3;
 /** The fewest arrivals by which the link is judged, so that one late piece changes nothing. */
@@ -69,8 +69,10 @@ export class Flow {
   #isGrowing = true;
   /** True from the time at which the base delay is due for a measurement until a small piece has had the link alone. */
   #isProbing = true;
-  /** The window with which a lost connection continues if the next one has the same round trip. */
+  /** The window and the base delay before a restart. */
   #former = { window: 0, baseMs: 0 };
+  /** True if the last piece ended a transfer. */
+  #isIdle = false;
   #last: Piece = { sentAt: 0, bytes: 0 };
 
   constructor(options: FlowOptions) {
@@ -139,16 +141,21 @@ export class Flow {
     // The clock was set back.
     if (now < piece.sentAt) return;
     const tookMs = Math.max(now - piece.sentAt, 1);
+    const beginsTransfer = this.#isIdle;
+    this.#isIdle = !isFull;
     this.#base.measured(tookMs);
     if (!isFull || bytes === 0) return;
+    // No queue of this flow has delayed the first piece, so the link has changed since the last transfer.
+    if (beginsTransfer && tookMs > (9 / 8) * this.#base.ms + this.#targetMs) return this.#restart(this.#window);
 
     const flight = this.#delivered - before;
     const gapMs = now - (this.#samples.at(-1)?.at ?? Number.NEGATIVE_INFINITY);
     const isBunched = flight > bytes && 2 * gapMs < (tookMs * bytes) / flight;
-    const kept = this.#samples.length - Math.min(SAMPLES_MIN, this.#options.piecesMax) + 1;
-    this.#samples = this.#samples
-      .filter(({ at }, i) => i >= kept || at >= piece.sentAt)
-      .slice(-this.#options.piecesMax);
+    // A large piece that had the link to itself shows all there is to know.
+    const kept = flight === bytes && 2 * bytes > this.#window ? 0 : SAMPLES_MIN - 1;
+    const since = now - Math.min(tookMs, 2 * (this.#base.ms + this.#targetMs));
+    this.#samples = this.#samples.filter(({ at }, i, all) => all.length - i <= kept || (kept > 0 && at >= since));
+    this.#samples.splice(0, this.#samples.length - this.#options.piecesMax);
     this.#samples.push({ at: now, tookMs, flight, bytes, askedBytes: piece.bytes, isBunched });
     // The first pieces after a pause have the link to themselves, and do not show what it can carry.
     this.#adjust(now, 2 * flight < this.#window && tookMs < this.#base.ms + this.#targetMs + PIECE_MS);
@@ -163,9 +170,13 @@ export class Flow {
   /** Records a lost connection. The next may take another path, and gets less at first, so that something arrives. */
   broke(): void {
     this.#flight.clear();
+    this.#restart(Math.max(this.#window, this.#former.window) / 2);
+  }
+
+  /** Measures the link from scratch. If its round trip is as before, it continues with this window. */
+  #restart(window: number): void {
     this.#samples = [];
-    const { window, baseMs } = this.#former;
-    this.#former = { window: Math.max(this.#window, window) / 2, baseMs: this.#base.ms || baseMs };
+    this.#former = { window, baseMs: this.#base.ms || this.#former.baseMs };
     this.#base = new BaseDelay();
     this.#window = this.#windowMin;
     this.#gain = GAIN_MAX;
@@ -204,14 +215,19 @@ export class Flow {
     // A piece is acknowledged only when it is whole, so a full link needs one more in flight than its round trip holds.
     const spareBytes =
       piecesMax === 1 ? 0 : Math.max(wayBytes / (this.#pieces - 1), pieceBytesMin) * Math.max(this.#fill, 1);
-    const queuedMs = quickestMs - this.#base.ms - spareBytes / rate;
+    const addedMs = quickestMs - this.#base.ms;
     // Bursts come from a peer that is busy or waits for its disk. Less data would not shorten that delay.
-    const isIdle = queuedMs < this.#targetMs / 4 || 2 * sum((it) => Number(it.isBunched)) >= samples.length;
+    const isBursty = 2 * sum((it) => Number(it.isBunched)) >= samples.length;
+    const isIdle = isBursty || addedMs < spareBytes / rate + this.#targetMs / 4;
 
-    if (!isIdle) [this.#gain, this.#gainedAt] = [GAIN_MIN, now];
+    if (!isIdle) [this.#gain, this.#gainedAt] = [Math.min(GAIN_MIN, 1 + (2 * TARGET_MS) / this.#base.ms), now];
     else if (now - this.#gainedAt > 3 * quickestMs)
       [this.#gain, this.#gainedAt] = [Math.min(this.#gain ** 2, GAIN_MAX), now];
-    const wanted = Math.max(wayBytes + spareBytes, isIdle ? this.#gain * rate * quickestMs : 0);
+    // The delay so far grows with the size of the pieces.
+    const gain = isBursty
+      ? this.#gain
+      : Math.min(this.#gain, (this.#targetMs + spareBytes / rate) / Math.max(addedMs, 1));
+    const wanted = Math.max(wayBytes + spareBytes, isIdle ? gain * rate * quickestMs : 0);
     const isSameLink = this.#base.ms < 1.5 * this.#former.baseMs;
     if (isSameLink) this.#window = Math.max(this.#window, this.#former.window);
     if (isSameLink || !isIdle) this.#former = { window: 0, baseMs: 0 };

@@ -1,7 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import type { Cancel, Timers } from '../../base/time.js';
-import type { ImportReply } from '../core/messages/bundle.js';
+import { IMPORT_REQUESTS_MAX, type ImportReply } from '../core/messages/bundle.js';
 import type { PullBatch, PullRequest, UpdateNotice } from '../core/messages/messages.js';
 import type { PeerConnection } from '../core/ports/connections.js';
 import type { DriverContext } from './context.js';
@@ -107,8 +107,9 @@ export class ImportSource<Op> implements PeerConnection<Op> {
   /** Answers the held call, if there is one, with the unsent requests. There may be none. */
   #sendRequests(): void {
     if (this.#caller === null) return;
-    const requests = this.#unsent.splice(0);
-    this.#reply(succeed({ number: this.#number, request: null, requests, index: this.#count - requests.length }));
+    const index = this.#count - this.#unsent.length;
+    const requests = this.#unsent.splice(0, IMPORT_REQUESTS_MAX);
+    this.#reply(succeed({ number: this.#number, request: null, requests, index }));
   }
 
   #reply(outcome: Outcome<ImportReply>): void {

@@ -10,12 +10,15 @@ import {
   type Submission,
 } from '../../kv/core/messages/calls.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
-import { FRAME_BYTES_MAX } from '../../net/limits.js';
+import { FRAME_BYTES_MAX, PACKED_FRAME_BYTES_MAX } from '../../net/limits.js';
 import { BinaryWriter } from '../../net/thrift.js';
 import type { Codec } from '../../rpc/codec.js';
 import { METHODS, type Method, methodOf } from '../../rpc/services.js';
 import type { Host } from './host.js';
 import type { CallTable, Network } from './network.js';
+
+/** The part of a frame's structure that packing leaves. It is an estimate, so that no run depends on the version of zlib. */
+const PACKED_PART = 1 / 6;
 
 export interface ReplicaService extends Answering<KvOperation, Uint8Array> {
   /** Serves the group calls; absent: the replica has no group. */
@@ -87,17 +90,28 @@ export const REPLICA_CALLS: CallTable<ReplicaService, SimConnection> = {
   open: (channel) => new SimConnection(channel),
   /** Encodes the message as a replica or client does. The bytes that `deflates` saves depend on the version of zlib. */
   bytesOf: (name: CallName | GroupCallName, what, message, deflates) => {
-    const { callHead, replyHead, arguments: request, result } = formOf(name, what === 'request' ? message : undefined);
+    const {
+      callHead,
+      replyHead,
+      arguments: request,
+      result,
+      usesDeltas,
+    } = formOf(name, what === 'request' ? message : undefined);
     writer.deflates = deflates;
     writer.begin(what === 'request' ? callHead : replyHead, 1);
+    const content: number[] = [];
+    writer.content = usesDeltas && !deflates ? content : null;
     if (what === 'request') (request as Codec<unknown>).write(writer, message);
     // For a call that has a reply, a missing one is a refusal.
     else
       result.write(writer, message !== undefined || WITHOUT_REPLY.has(name) ? succeed(message ?? {}) : fail(REFUSAL));
     writer.end();
     const { length } = writer;
+    const isPacked = writer.content !== null && length <= PACKED_FRAME_BYTES_MAX;
+    writer.content = null;
     writer.release(false);
-    return length;
+    const contentBytes = content.reduce((sum, value, at) => sum + (at % 2) * value, 0);
+    return isPacked ? contentBytes + Math.ceil((length - contentBytes) * PACKED_PART) : length;
   },
   detailOf: (answer) => {
     if ('writes' in answer && Array.isArray(answer.writes)) return 1_000 + answer.writes.length;

@@ -11,6 +11,7 @@ import type {
   ImportReply,
   SectionChunk,
 } from '../../kv/core/messages/bundle.js';
+import { IMPORT_REQUESTS_MAX } from '../../kv/core/messages/bundle.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { FieldError, malformed } from '../../net/field-error.js';
 import { FRAME_BYTES_MAX } from '../../net/limits.js';
@@ -67,9 +68,6 @@ export const importBatch: Codec<ImportBatch<KvOperation>> = structOf<ImportBatch
     if (batch === null) throw malformed('neither a batch nor a failure');
     return { ...place, batch: succeed(batch) };
   });
-
-/** The most requests in one reply, which is well above the depth of a pipeline. */
-const IMPORT_REQUESTS_MAX = 32;
 
 export const importReply: Codec<ImportReply> = recordOf<ImportReply>('ImportReply', {
   number: required(1, time),

@@ -23,7 +23,7 @@ describe('a flow', () => {
       const untilMs = Math.max(150 * ms, 60_000);
       const { rates, delayMs } = transfer({ ...steady(perMs, ms), sizeOf }, OPTIONS, untilMs);
       expect((rates(0, untilMs)[0] as number) / perMs).toBeGreaterThan(0.75);
-      expect(delayMs(0, untilMs)).toBeLessThan(200 + 4_500 / perMs + ms / 4);
+      expect(delayMs(0, untilMs)).toBeLessThan(200 + 4_500 / perMs + ms / 8);
     });
     fc.assert(property, { numRuns: 60 });
   });
@@ -67,11 +67,11 @@ describe('a flow', () => {
   });
 
   test("yields to another program's queue without stopping, and recovers when that is gone", () => {
-    const roundTripMs = (now: number): number => (now > 10_000 && now < 50_000 ? 1_500 : 50);
+    const roundTripMs = (now: number): number => (now > 10_000 && now < 35_000 ? 1_500 : 50);
     const { rates } = transfer({ bytesPerMs: () => 125, roundTripMs }, OPTIONS, 70_000);
-    expect(rates(20_000, 50_000)[0]).toBeLessThan(125 / 10);
-    expect(rates(20_000, 50_000)[0]).toBeGreaterThan(1);
-    expect(rates(55_000, 70_000)[0]).toBeGreaterThan(110);
+    expect(rates(15_000, 35_000)[0]).toBeLessThan(125 / 10);
+    expect(rates(15_000, 35_000)[0]).toBeGreaterThan(1);
+    expect(rates(40_000, 70_000)[0]).toBeGreaterThan(110);
   });
 
   test('takes a delay that lasts for a longer route', () => {
@@ -83,7 +83,7 @@ describe('a flow', () => {
   test('follows a rate that falls and rises', () => {
     const bytesPerMs = (now: number): number => (now > 30_000 && now < 150_000 ? 8 : 1_000);
     const { rates, delayMs } = transfer({ bytesPerMs, roundTripMs: () => 600 }, OPTIONS, 200_000);
-    expect(delayMs(120_000, 150_000)).toBeLessThan(600);
+    expect(delayMs(130_000, 150_000)).toBeLessThan(600);
     expect(rates(170_000, 200_000)[0]).toBeGreaterThan(900);
   });
 

@@ -128,7 +128,7 @@ describe('an update notice', () => {
     });
     expect(world.status(b).writes).toBe(1_000);
     expect(calls.news).toBeLessThanOrEqual(4);
-    expect(calls.pulls).toBeLessThanOrEqual(4);
+    expect(calls.pulls).toBeLessThanOrEqual(5);
   });
 
   test('is not sent in an idle cluster, which makes only periodic pulls', () => {

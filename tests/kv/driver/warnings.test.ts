@@ -142,16 +142,16 @@ describe('a peer that requests writes', () => {
   const SMALL_BATCHES = { ...SETTINGS, batchWritesMax: 2 };
 
   test('is not blamed while a long transfer advances', () => {
-    const world = new World(1, [200, 300]);
+    const world = new World(1, [800, 900]);
     const till = world.start('till', SMALL_BATCHES);
-    for (let i = 0; i < 1_200; i++) world.put(till, `k${i}`);
+    for (let i = 0; i < 2_400; i++) world.put(till, `k${i}`);
     const hub = world.start('hub', SMALL_BATCHES);
     world.link(hub, till);
 
     world.sleep(35_000);
-    expect(world.has(hub, 'k1199')).toBe(false);
+    expect(world.has(hub, 'k2399')).toBe(false);
     world.sleep(200_000);
-    expect([world.has(hub, 'k1199'), warnings(world)]).toEqual([true, [expect.stringContaining('being uploaded')]]);
+    expect([world.has(hub, 'k2399'), warnings(world)]).toEqual([true, [expect.stringContaining('being uploaded')]]);
     expect(world.status(till).notices).toEqual([]);
   });
 

@@ -53,6 +53,9 @@ export interface ImportBatch<Op> {
   readonly index?: number | undefined;
 }
 
+/** The most requests in one reply. */
+export const IMPORT_REQUESTS_MAX = 32;
+
 export interface ImportReply {
   /** Identifies the import. */
   readonly number: number;

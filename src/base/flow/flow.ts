@@ -201,7 +201,9 @@ export class Flow {
   get #plannedBytes(): number {
     const { pieceBytesMin, pieceBytesMax } = this.#options;
     const pieces = Math.max(Math.min(this.#pieces, Math.floor(this.#window / pieceBytesMin)), 1);
-    return Math.min(Math.round(this.#window / pieces), pieceBytesMax);
+    // Pieces of whole values fall short of their size.
+    const fill = Math.min(Math.max(this.#fill, 1 / 2), 1);
+    return Math.min(Math.round(this.#window / pieces / (pieces < this.#pieces ? 1 : fill)), pieceBytesMax);
   }
 
   #adjust(now: number, mayOnlyGrow: boolean): void {

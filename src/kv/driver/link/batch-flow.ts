@@ -5,6 +5,9 @@ const BATCHES_MAX = 48;
 /** A batch ends before the write that would exceed its size, so the smallest has room for two of 1 kB. */
 const BATCH_BYTES_MIN = 2_200;
 
+/** The least size of a pull's first batch, so that a small backlog takes one round trip. After a failure it is half. */
+const FIRST_BYTES = 8 * 1024;
+
 /** The flow control for the batches of a peer. */
 function pipelinedFlow(bytesMax: number): Flow {
   return new Flow({ piecesMax: BATCHES_MAX, pieceBytesMin: BATCH_BYTES_MIN, pieceBytesMax: bytesMax });
@@ -20,11 +23,22 @@ export function singleFlow(bytesMax: number): Flow {
 export class BatchFlow {
   readonly #bytesMax: number;
   #isPipelined = true;
+  #firstBytes = FIRST_BYTES;
   current: Flow;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
     this.current = pipelinedFlow(bytesMax);
+  }
+
+  get firstBytes(): number {
+    return Math.min(Math.max(this.#firstBytes, this.current.pieceBytes), this.#bytesMax);
+  }
+
+  /** Records the end of a pull. */
+  ended(hasFailed: boolean): void {
+    this.#firstBytes = hasFailed ? FIRST_BYTES / 2 : FIRST_BYTES;
+    if (hasFailed) this.current.broke();
   }
 
   /** Records whether the peer takes a request before its last batch has arrived. */

@@ -19,8 +19,10 @@ import type { BatchFlow } from './batch-flow.js';
  * 3. The pull asks for one write, so that both ends know that the link works.
  */
 
-/** The batches at a steady rate after which a pull may wait. It doubles whenever the others turn out to be slower. */
+/** The batches at a steady rate after which a pull may wait. */
 const STEADY_BATCHES = 3;
+/** The factor by which that number grows whenever the others turn out to be slower. */
+const STEADY_FACTOR = 8;
 /** A wait lasts at most this multiple of the run before it, since the link may have become faster. */
 const WAIT_FACTOR = 30;
 /** The part of a waiting pull's rate that the others must keep. A measured rate is the best of a round trip. */
@@ -227,7 +229,7 @@ export class Runner {
     state.cancel();
     this.#state = { kind: 'running', since: this.#context.clock.now(), steady: 0 };
     if (why === 'faster') {
-      this.#steadyMin *= 2;
+      this.#steadyMin *= STEADY_FACTOR;
       this.#relays = 0;
     }
     const takesOver = why === 'faster' && state.wait.isTrial;

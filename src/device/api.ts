@@ -123,6 +123,8 @@ export interface DeviceStatus {
   readonly uploadBytes: number;
   /** True while the device is online, and has stored all that the server has sent. */
   readonly caughtUp: boolean;
+  /** When the device was last known to be caught up without pending writes, as `Date.now()` counts; null if never. */
+  readonly syncedAt: number | null;
   /** False if the platform may evict the storage, including its pending writes. */
   readonly persistent: boolean;
   /** The prefixes that the device follows, and those of them that the user may not read. */
@@ -197,7 +199,7 @@ export interface DeviceEntry<V> {
 }
 
 export interface DeviceGetOptions extends WaitOptions {
-  /** Returns what the device has, at once, even if it has not downloaded the keys. `device.isLoaded` tells if it has. */
+  /** Returns what the device has, at once, even if it has not downloaded all keys. `device.isLoaded` tells if it has. */
   readonly partial?: boolean;
 }
 

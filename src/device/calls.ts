@@ -93,21 +93,26 @@ export async function waitFor(
 
 /** Reads one view. If it lacks followed keys, waits for the download while a server may be reachable. */
 export async function readView<T>(core: DeviceCore, options: WaitOptions, read: (view: View) => T): Promise<T> {
-  for (let attempt = 0; ; attempt++) {
-    const { version } = core.meta;
-    try {
-      return await promised<T>((done) => core.read(read, done));
-    } catch (error) {
-      const isComing =
-        error instanceof BaristaError && error.code === 'ERR_NOT_LOADED' && error.reason === 'downloading';
-      if (!isComing || attempt >= 3 || core.linkState.link === 'offline') throw error;
-      const check = (): boolean => core.meta.version !== version || core.linkState.link === 'offline';
-      await limited<void>('the first download', options, READ_MS, (done) => watch(core, check, done)).catch(
-        (thrown) => {
-          throw (thrown as BaristaError).code === 'ERR_TIMEOUT' ? error : thrown;
-        },
-      );
-    }
+  const isComing = (error: BaristaError): boolean =>
+    error.code === 'ERR_NOT_LOADED' && error.reason === 'downloading' && core.linkState.link !== 'offline';
+  let { loaded, denied } = core.meta;
+  try {
+    return await promised<T>((done) => core.read(read, done));
+  } catch (error) {
+    if (!(error instanceof BaristaError && isComing(error))) throw error;
+    return limited<T>('the first download', options, READ_MS, (done) => {
+      const retry = (): void => {
+        const isSame = loaded === core.meta.loaded && denied === core.meta.denied;
+        if (isSame && core.linkState.link !== 'offline') return;
+        ({ loaded, denied } = core.meta);
+        core.read(read, (outcome) => (outcome.ok || !isComing(outcome.error)) && done(outcome));
+      };
+      const stop = core.subscribe(retry);
+      retry();
+      return stop;
+    }).catch((thrown) => {
+      throw (thrown as BaristaError).code === 'ERR_TIMEOUT' ? error : thrown;
+    });
   }
 }
 

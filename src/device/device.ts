@@ -88,6 +88,7 @@ export class OpenDevice implements Device {
       denied: meta.denied,
       paused: this.core.isPaused,
       download: linkState.download ?? null,
+      syncedAt: linkState.syncedAt ?? null,
     };
     const fields = JSON.stringify([linkState, rest, error?.message]);
     if (this.#status?.[0] !== fields) {

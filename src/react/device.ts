@@ -23,6 +23,7 @@ const OPENING: DeviceStatus = {
   denied: [],
   paused: false,
   download: null,
+  syncedAt: null,
   uploads: 0,
   uploadBytes: 0,
 };

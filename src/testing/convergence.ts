@@ -77,7 +77,7 @@ function lagOfDevice(
   const servers = node.servers.filter((server) => isReachable(server) && server.endpoint !== null);
   if (servers.length === 0) return null;
   // The device may have seen writes that only an unreachable replica has. No other server can then update it.
-  const cursor = vectorOf(device.core.meta.cursor);
+  const cursor = vectorOf(device.core.meta.cursor?.seen);
   const isBehind = ({ running }: ReplicaNode): boolean => running?.driver.feeds.core.missing(cursor) != null;
   if (device.status.link === 'behind' && servers.every(isBehind) && !replicas.every(isReachable)) return null;
   const awaitsSpell = servers.every(({ machine }) => !network.isUp(node.machine, machine));

@@ -5,11 +5,13 @@ import { runTask, type Task, TaskQueue, until } from '../../base/task.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
 import type { Answers, Dial, Request } from '../protocol/messages.js';
+import { PIPELINED, SendWindow } from '../protocol/send-window.js';
 import { Appender } from './appender.js';
 import { Download, type DownloadProgress } from './download.js';
 import { Drafts } from './drafts.js';
 import { type FollowMode, followed } from './following.js';
 import type { Update } from './journal.js';
+import { LastSync } from './last-sync.js';
 import { Link } from './link.js';
 import { type Meta, settledOf } from './meta.js';
 import type { Outbox, Parts, PendingPart, WriteNotes } from './outbox.js';
@@ -17,7 +19,8 @@ import type { ProblemList, StoredProblem } from './problem-list.js';
 import { ServerClock } from './server-clock.js';
 import type { StoragePort } from './storage.js';
 import { Store } from './store.js';
-import { behindError, type SyncContext, SyncSession } from './sync-session.js';
+import type { SyncContext } from './sync-context.js';
+import { behindError, SyncSession } from './sync-session.js';
 import { View } from './view.js';
 import { remembered } from './writers.js';
 
@@ -53,6 +56,7 @@ export interface LinkState {
   readonly error: { readonly code: string; readonly message: string; readonly advice: string } | null;
   readonly caughtUp: boolean;
   readonly download?: DownloadProgress | null;
+  readonly syncedAt?: number | null;
 }
 
 /** The state before the first connection. */
@@ -79,6 +83,7 @@ export class DeviceCore {
   readonly #serverClock: ServerClock;
   readonly #sync: SyncContext;
   readonly #appender: Appender;
+  readonly #lastSync = new LastSync();
   /** Concurrent commits of one instance would only take each other's numbers. */
   readonly #updates = new TaskQueue();
   readonly #listeners = new Set<(event: CoreEvent) => void>();
@@ -133,6 +138,8 @@ export class DeviceCore {
       steps: new TaskQueue(),
       serverClock: this.#serverClock,
       sentUpTo: 0,
+      pushWindow: new SendWindow(PIPELINED, 1),
+      synced: () => this.#noteSync(),
     };
     this.#sync = { ...options, ...shared, store, serverCount: options.servers.length, changed };
   }
@@ -179,6 +186,11 @@ export class DeviceCore {
   }
 
   get linkState(): LinkState {
+    const shared = this.#isLeader ? null : this.#shared.syncedAt;
+    return { ...this.#connectionState, syncedAt: shared ?? this.#lastSync.in(this.meta) };
+  }
+
+  get #connectionState(): LinkState {
     const link = this.#link;
     if (this.#closed !== null || this.#options.servers.length === 0) return { ...this.#shared, link: 'offline' };
     const download = this.#isLeader ? this.#sync.download.progress : (this.#shared.download ?? null);
@@ -186,7 +198,7 @@ export class DeviceCore {
     if (!this.#isLeader) return this.#shared;
     const session = link.isWelcomed ? this.#session : null;
     const isBehind = session?.welcome?.coverage === 'behind';
-    const error = isBehind ? behindError(link.server) : (session?.pushError ?? link.error);
+    const error = isBehind ? behindError(link.server) : (session?.pusher.error ?? link.error);
     const unconnected = link.isDown ? 'offline' : 'connecting';
     const connected = isBehind ? 'behind' : 'online';
     return {
@@ -214,6 +226,7 @@ export class DeviceCore {
     if (isLeader === this.#isLeader || this.#closed !== null) return;
     this.#isLeader = isLeader;
     if (isLeader) this.#sync.drafts.keep();
+    else this.#lastSync.forget();
     this.#link.want(isLeader);
   }
 
@@ -284,6 +297,7 @@ export class DeviceCore {
   /** Calls `done` once the writes and updates so far have been passed to the storage. */
   afterWrites(done: Done<void>): void {
     this.#storeOffset();
+    this.#storeLastSync();
     this.#appender.afterWrites(() =>
       this.#updates.add(
         until<void>((next) => next(succeed(undefined))),
@@ -366,6 +380,17 @@ export class DeviceCore {
     // Only a welcome measures the offset.
     if (isGuess && this.linkState.link === 'online') this.command('reconnect', !this.#isLeader);
     this.#emit({ kind: 'data', keys: null });
+  }
+
+  #noteSync(): void {
+    if (this.pending.count > 0) return;
+    if (this.#lastSync.note(this.meta, Math.floor(this.#options.clock.now()))) this.#storeLastSync();
+    this.#emit({ kind: 'link' });
+  }
+
+  #storeLastSync(): void {
+    const decide = (): Update | null => this.#lastSync.unstored(this.meta);
+    if (decide()) this.#update(() => undefined, decide);
   }
 
   /** If this fails, the next state stores the offset. */

@@ -1,12 +1,24 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { hashText } from '../../base/hash.js';
 import type { Task } from '../../base/task.js';
 import type { Clock } from '../../base/time.js';
-import { RANGES_MAX, WROTE_MAX } from '../protocol/limits.js';
-import type { Change, Entry, StateEnd, StatePage, SyncRequest, Welcome, WireConflict } from '../protocol/messages.js';
-import { digestOf, isUnder, withDigest } from '../protocol/values.js';
+import { WROTE_MAX } from '../protocol/limits.js';
+import type {
+  Change,
+  Entry,
+  StateEnd,
+  StatePage,
+  SyncRequest,
+  Walked,
+  Welcome,
+  WireConflict,
+} from '../protocol/messages.js';
+import { isUnder, outermost, withDigest } from '../protocol/values.js';
+import { type Ranges, rangesOf } from './comparison.js';
+import { countsOf, entriesNotHeld, fillingOf, isHeld, nextFilling } from './filling.js';
 import type { Update } from './journal.js';
-import { type Meta, withRefusals } from './meta.js';
-import { byKey, merged, positionOf, sizeOf } from './pages.js';
+import { type Bookmark, type Meta, withRefusals } from './meta.js';
+import { byKey, isEntry, lastingDigest, merged, positionOf, sizeOf } from './pages.js';
 import { listedLosses, problemChanges, problemsOfState } from './state-problems.js';
 import type { Store } from './store.js';
 import { remembered } from './writers.js';
@@ -20,11 +32,11 @@ const COMPARED_PAGE_BYTES = 1_024;
 /** An incomplete download is stored after this many further bytes, or after `#repeatedBytesMax` and this time. */
 const UNSAVED_BYTES_MAX = 512 * 1024;
 const UNSAVED_MS_MAX = 1_000;
-/** A comparison has ranges of at least this many keys, and at most this total length. */
-const RANGE_KEYS_MIN = 16;
-const RANGES_LENGTH_MAX = 256 * 1024;
+/** After this many connections that only repeat changes, a download continues by a comparison, which repeats none. */
+const STALLS_MAX = 3;
 
-type Ranges = NonNullable<SyncRequest['ranges']>;
+/** What a page has done. `differs`: the stored state is not the server's, so that a new connection must compare them. */
+type Taken = 'progress' | 'nothing new' | 'differs';
 
 /** How much of the next state a device has. */
 export interface DownloadProgress {
@@ -55,6 +67,22 @@ export class Download {
   #total: number | null = null;
   /** The changes that only this instance has, their size, and when it last stored some. */
   #unsaved = { changes: [] as Change[], bytes: 0, since: 0 };
+  /** The number of stored pages that `#changes` includes. */
+  #savedPages = 0;
+  /** Null if only a comparison can continue the changes. */
+  #bookmark: Bookmark | null = null;
+  /** The keys whose changes earlier connections have brought, and this one has not named. */
+  #carried = new Set<string>();
+  /** The connection's `Bookmark.scope`, the `stalls` of a bookmark if it has nothing new, and what its pages have said. */
+  #connection: { scope: number | null; stalls: number; walked: Partial<Walked> } = {
+    scope: null,
+    stalls: 0,
+    walked: {},
+  };
+  /** The positions of the incomplete prefixes after the pages so far. */
+  #filling = new Map<string, string | null>();
+  /** The keys of those that had arrived before the connection. */
+  #keysBefore = 0;
   /** False once the storage had no room for an incomplete download. */
   #maySave = true;
 
@@ -63,11 +91,18 @@ export class Download {
     this.#clock = clock;
   }
 
-  /** Null unless a large state is incomplete. */
+  /** Null unless a large download is incomplete. */
   get progress(): DownloadProgress | null {
-    if (!this.isCurrent || this.#bytes < LARGE_BYTES) return null;
-    const keys = this.#changes.size;
-    return { keys, bytes: this.#bytes, totalKeys: this.#total === null ? null : Math.max(this.#total, keys) };
+    const stored = countsOf(this.#store.meta);
+    const keys = stored.keys + (this.isCurrent ? this.#changes.size : 0);
+    const bytes = stored.bytes + (this.isCurrent ? this.#bytes : 0);
+    if (bytes < LARGE_BYTES) return null;
+    return { keys, bytes, totalKeys: this.#total === null ? null : Math.max(this.#total, keys) };
+  }
+
+  /** True while the pages so far lack keys of new prefixes. */
+  get isFilling(): boolean {
+    return this.#filling.size > 0;
   }
 
   /** False if another tab has stored a state, or the storage has lost it. The server's pages then no longer apply. */
@@ -76,10 +111,11 @@ export class Download {
   }
 
   /**
-   * An interrupted download is continued by a comparison. Up to this size it starts again, which costs less. A fixed size
+   * Without a bookmark, a download is continued by a comparison. Up to this size it starts again, which costs less. A fixed size
    * would stop a device whose visits each carry less.
    */
   get #repeatedBytesMax(): number {
+    if (this.#bookmark !== null) return 0;
     return Math.min(LARGE_BYTES, COMPARED_PAGE_BYTES * this.#store.pages.names.length);
   }
 
@@ -87,16 +123,24 @@ export class Download {
   *request(): Task<SyncRequest> {
     if (!this.isCurrent || this.#bytes <= this.#repeatedBytesMax) {
       this.#reset(this.#mustCompare && this.isCurrent);
-      // The comparison verifies these changes, so it does not matter which tab has stored them, or in which order.
-      for (const changes of yield* this.#store.readPartial()) this.#add(changes);
+      const { bookmark, version, partial } = this.#store.meta;
+      // A comparison verifies these changes, so it does not matter which tab has stored them, or in which order.
+      const pages = yield* this.#store.readPartial();
+      for (const changes of pages) this.#add(changes);
+      this.#savedPages = partial.length;
+      const isWhole = bookmark?.version === version && bookmark.pages === partial.length;
+      if (isWhole && pages.every((changes) => changes.length > 0)) this.#bookmark = bookmark;
       if (!this.isCurrent) this.#reset(false);
     }
+    if (this.#mustCompare || (this.#bookmark?.stalls ?? 0) >= STALLS_MAX) this.#bookmark = null;
+    const bookmark = this.#bookmark;
+    const compares = this.#mustCompare || (this.#bytes > 0 && bookmark === null);
     this.#lost = [];
     this.#ends = [];
     this.#unsaved.since = this.#clock.now();
     return yield* this.#store.read(() => {
       const { follow, loaded, cursor } = this.#store.meta;
-      this.#ranges = this.#mustCompare || this.#bytes > 0 ? rangesOf(this.#entries(), this.#lastKey) : undefined;
+      this.#ranges = compares ? rangesOf(this.#entries(), this.#lastKey) : undefined;
       const wrote = this.#wroteOutside(loaded);
       const losses = listedLosses(this.#store);
       return {
@@ -105,25 +149,43 @@ export class Download {
         cursor,
         ...(wrote.length > 0 && { wrote }),
         ...(losses.length > 0 && { losses }),
+        resumes: true,
+        ...(bookmark && { walked: { upTo: bookmark.upTo, since: bookmark.since, reached: bookmark.reached } }),
+        ...(this.#maySave && { filling: fillingOf(this.#store.meta) }),
         ...(this.#ranges && { ranges: this.#ranges }),
       };
     });
   }
 
-  /** Drops the keys that the server's pages do not build on. */
-  *begin({ kept }: Welcome): Task<void> {
-    if (this.#ranges === undefined && this.#store.meta.loaded.every((prefix) => isUnder(kept, prefix))) return;
-    const entries = yield* this.#store.read(() => this.#entries());
-    for (const [key] of entries) {
-      if (isUnder(kept, key)) continue;
+  /** Drops the keys that the server's pages do not build on. False if a new connection must compare the changes so far. */
+  *begin({ prefixes, kept, filling = [], resumed }: Welcome): Task<boolean> {
+    const store = this.#store;
+    const bookmark = this.#bookmark;
+    // The keys of a new prefix that is not filling are dropped below, so no bookmark covers them.
+    const isCovered = filling.length > 0 || prefixes.every((prefix) => kept.includes(prefix));
+    const scope = isCovered ? hashText(JSON.stringify([kept, filling.filter(([, upTo]) => upTo !== null)])) : null;
+    if (bookmark !== null && (resumed !== true || bookmark.scope !== scope)) {
+      this.#bookmark = null;
+      return false;
+    }
+    this.#connection = { scope, stalls: bookmark === null ? 0 : bookmark.stalls + 1, walked: {} };
+    this.#filling = new Map(filling);
+    this.#keysBefore = filling.length === 0 ? 0 : countsOf(store.meta).keys;
+    const isAllKept = this.#ranges === undefined && store.meta.loaded.every((prefix) => isUnder(kept, prefix));
+    const stored = yield* store.read(() => (isAllKept ? entriesNotHeld(store, kept, filling) : this.#entries()));
+    for (const [key] of [...stored, ...this.#changes.values()]) {
+      if (isHeld(kept, filling, key)) continue;
       this.#changes.set(key, [key]);
       this.#isErasing = true;
     }
+    this.#carried = new Set(bookmark === null ? [] : this.#changes.keys());
+    return true;
   }
 
-  /** Adds a page. False if the stored state differs from the server's, so that a new connection must compare them. */
-  *take({ changes, differing = [], unchanged, lost = [], total, end }: StatePage): Task<boolean> {
-    this.#total = total ?? this.#total;
+  /** Adds a page. */
+  *take({ changes, differing = [], unchanged, lost = [], total, walked, filled = [], end }: StatePage): Task<Taken> {
+    if (total !== undefined) this.#total = this.#keysBefore + total;
+    Object.assign(this.#connection.walked, walked);
     const ranges = this.#ranges;
     const dropped: Change[] = [];
     if (differing.length > 0 && ranges !== undefined) {
@@ -132,7 +194,13 @@ export class Download {
       for (const [key] of entries) if (positions.has(positionOf(ranges, key))) dropped.push([key]);
     }
     for (const change of dropped) this.#changes.set(change[0], change);
+    const isNew = this.#isNew(changes, walked);
     this.#add(changes);
+    if (changes.length > 0 || end !== undefined) this.#setBookmark(walked, isNew);
+    for (const [prefix, upTo] of filled) {
+      if (upTo === true) this.#filling.delete(prefix);
+      else this.#filling.set(prefix, upTo);
+    }
     this.#lost.push(...lost);
     if (end !== undefined) this.#ends.push(end);
     if (this.#bytes > STATE_BYTES_MAX) {
@@ -143,10 +211,29 @@ export class Download {
     }
     // Without the dropped keys, a range with a delete would differ again after each restart.
     if (end === undefined) yield* this.#save([...dropped, ...changes]);
-    if (unchanged === undefined) return true;
-    const own = yield* this.#store.read(() => this.#store.pages.digestWithout(this.#changes));
-    this.#mustCompare ||= own !== unchanged;
-    return own === unchanged;
+    if (unchanged !== undefined) {
+      let own = yield* this.#store.read(() => this.#store.pages.digestWithout(this.#changes));
+      for (const key of this.#carried) own = withDigest(own, lastingDigest(this.#changes.get(key)));
+      this.#mustCompare ||= own !== unchanged;
+      if (own !== unchanged) return 'differs';
+    }
+    return isNew ? 'progress' : 'nothing new';
+  }
+
+  #isNew(changes: readonly Change[], walked: StatePage['walked']): boolean {
+    const hasMoved = this.#bookmark !== null && (walked?.upTo ?? this.#bookmark.upTo) !== this.#bookmark.upTo;
+    // A comparison drops the keys of a range before it sends them.
+    const isMissing = (change: Change): boolean =>
+      !this.#changes.has(change[0]) || (isEntry(change) && !isEntry(this.#changes.get(change[0])));
+    return hasMoved || changes.some(isMissing);
+  }
+
+  #setBookmark(walked: StatePage['walked'], isNew: boolean): void {
+    const connection = this.#connection;
+    if (isNew) connection.stalls = 0;
+    const { scope, stalls } = connection;
+    this.#bookmark =
+      walked === undefined || scope === null ? null : { ...(connection.walked as Walked), scope, stalls };
   }
 
   /** Stores the complete state, together with `more`. False if the pages no longer apply, or `more` returns null. */
@@ -160,13 +247,15 @@ export class Download {
       });
     } catch (thrown) {
       // The storage may have room for only one copy of the keys.
-      if (toBaristaError(thrown).code === 'ERR_STORAGE') yield* this.#dropSaved();
+      if (toBaristaError(thrown).code === 'ERR_STORAGE') yield* this.#makeRoom();
       throw thrown;
     }
     const { store, version } = this.#store.meta;
     // Another tab may have committed a newer state meanwhile, to which the server's next pages do not apply.
     if (next === null || (isStored && version !== (next as Partial<Meta>).version)) return false;
+    const total = this.isFilling ? this.#total : null;
     this.#reset(false);
+    this.#total = total;
     this.#version = `${store} ${version}`;
     return true;
   }
@@ -175,11 +264,14 @@ export class Download {
     const store = this.#store;
     const { meta, outbox } = store;
     const { cursor, mark, time, ahead, droppable = time } = end;
-    const { prefixes: loaded, denied, cluster } = welcome;
+    const { prefixes, kept, denied, cluster } = welcome;
+    const loaded = outermost([...kept, ...prefixes.filter((prefix) => !this.#filling.has(prefix))]);
+    const filling = nextFilling(meta, more.version as string, [...this.#filling], this.#changes.values());
     const added = problemsOfState(store, welcome, end, this.#lost).filter(({ id }) => !store.problems.has(id));
     const { problems, dismissed } = problemChanges(store, added, this.#ends);
     const facts = { cluster, loaded, denied, mark: mark.number, tag: mark.tag };
-    const isSame = JSON.stringify([facts, cursor.seen]) === JSON.stringify([pick(meta, facts), meta.cursor?.seen]);
+    const before = [pick(meta, facts), meta.cursor?.seen, meta.filling?.prefixes];
+    const isSame = JSON.stringify([facts, cursor.seen, filling?.prefixes]) === JSON.stringify(before);
     // A stored state gets a new version, which makes every other tab that syncs reconnect and store a state of its own. If
     // a state without news were stored too, such tabs would interrupt each other for ever.
     if (isSame && this.#changes.size + problems.length + dismissed.length + meta.partial.length === 0) return null;
@@ -191,7 +283,15 @@ export class Download {
     const isUnchanged = numbers.length === 0 && (meta.refusals[0]?.[1] ?? trimmed + 1) > trimmed;
     const refusals = isUnchanged ? {} : { refusals: withRefusals(meta.refusals, numbers, trimmed) };
     return {
-      meta: { ...facts, ...counts, ...refusals, ...remembered(store, trimmed), ...more, cursor },
+      meta: {
+        ...facts,
+        ...counts,
+        ...refusals,
+        ...remembered(store, trimmed),
+        ...more,
+        cursor,
+        ...((filling ?? meta.filling) && { filling }),
+      },
       changes: this.#changes,
       pages: this.#isErasing ? 'rewrite' : undefined,
       problems,
@@ -204,6 +304,7 @@ export class Download {
       const earlier = this.#changes.get(change[0]);
       this.#bytes += sizeOf(change) - (earlier === undefined || earlier.length === 1 ? 0 : sizeOf(earlier));
       this.#changes.set(change[0], change);
+      this.#carried.delete(change[0]);
       this.#lastKey = change[0];
     }
   }
@@ -220,12 +321,40 @@ export class Download {
     const isDue = Math.abs(now - unsaved.since) >= UNSAVED_MS_MAX;
     if (unsaved.bytes <= (isDue ? this.#repeatedBytesMax : UNSAVED_BYTES_MAX)) return;
     this.#unsaved = { changes: [], bytes: 0, since: now };
+    const decide = (): Update | null => {
+      const { version, partial } = this.#store.meta;
+      // The bookmark does not describe the pages of another tab.
+      const own = partial.length === this.#savedPages ? this.#bookmark : null;
+      const bookmark = own && { ...own, version, pages: partial.length + 1 };
+      return this.isCurrent ? { meta: { bookmark }, partial: unsaved.changes } : null;
+    };
     try {
-      yield* this.#store.update(() => (this.isCurrent ? { meta: {}, partial: unsaved.changes } : null));
+      if (yield* this.#store.update(decide)) this.#savedPages += 1;
     } catch (thrown) {
       if (toBaristaError(thrown).code !== 'ERR_STORAGE') throw thrown;
       this.#maySave = false;
     }
+  }
+
+  /** Moves the keys of incomplete prefixes from the storage to memory, so that one which does not fit blocks no write. */
+  *#makeRoom(): Task<void> {
+    const store = this.#store;
+    yield* this.#dropSaved();
+    if (this.isFilling) this.#maySave = false;
+    if (!store.meta.filling) return;
+    let entries: readonly Entry[] = [];
+    this.#maySave = false;
+    const isMoved = yield* store.update(() => {
+      entries = entriesNotHeld(store, store.meta.loaded, []);
+      const changes = new Map(entries.map(([key]): [string, Change] => [key, [key]]));
+      return this.isCurrent
+        ? { meta: { filling: null, version: `${store.meta.version}-` }, changes, pages: 'rewrite' }
+        : null;
+    });
+    if (!isMoved) return;
+    const arrived = [...this.#changes.values()];
+    this.#reset(this.#mustCompare);
+    this.#add([...entries, ...arrived]);
   }
 
   *#dropSaved(): Task<void> {
@@ -270,6 +399,9 @@ export class Download {
     this.#total = null;
     this.#unsaved = { changes: [], bytes: 0, since: this.#clock.now() };
     this.#mustCompare = mustCompare;
+    this.#savedPages = 0;
+    this.#bookmark = null;
+    this.#carried = new Set();
     this.#ranges = undefined;
     this.#isErasing = false;
   }
@@ -282,32 +414,4 @@ export class Download {
 
 function pick<T extends object>(meta: T, like: Partial<T>): Partial<T> {
   return Object.fromEntries(Object.keys(like).map((name) => [name, meta[name as keyof T]])) as Partial<T>;
-}
-
-/**
- * Divides sorted entries into ranges. An empty one follows the last key, and the key `stoppedAt`. An interrupted download
- * continues there, and repeats neither the keys before it nor those after it.
- */
-function rangesOf(
-  entries: readonly Entry[],
-  stoppedAt: string,
-  // The stop and the end add three ranges, and a server takes two more than the maximum.
-  size = Math.max(RANGE_KEYS_MIN, Math.ceil(entries.length / (RANGES_MAX - 1))),
-): Ranges {
-  const ranges: [string, number][] = [['', 0]];
-  let length = 0;
-  const begin = (from: string): void => {
-    if (from === ranges.at(-1)?.[0]) return;
-    ranges.push([from, 0]);
-    length += from.length + 20;
-  };
-  for (const [i, entry] of entries.entries()) {
-    const range = ranges.at(-1) as [string, number];
-    range[1] = withDigest(range[1], digestOf(entry));
-    const next = entries[i + 1];
-    const isStop = !next || entry[0] === stoppedAt;
-    if (isStop) begin(`${entry[0]}\0`);
-    if (next && (isStop || (i + 1) % size === 0)) begin(next[0]);
-  }
-  return length > RANGES_LENGTH_MAX ? rangesOf(entries, stoppedAt, 2 * size) : ranges;
 }

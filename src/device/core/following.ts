@@ -2,6 +2,7 @@ import { BaristaError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import { PREFIXES_MAX } from '../protocol/limits.js';
 import { isUnder, outermost } from '../protocol/values.js';
+import { fillingOf, nextFilling } from './filling.js';
 import type { Update } from './journal.js';
 import { type Meta, randomHex } from './meta.js';
 import type { Store } from './store.js';
@@ -28,12 +29,17 @@ export function followed(store: Store, mode: FollowMode, prefixes: readonly stri
     return isSame ? null : { meta: { follow, called } };
   }
   const loaded = outermost([...meta.loaded, ...follow].filter((it) => isUnder(meta.loaded, it) && isUnder(follow, it)));
-  const isCovered = meta.loaded.every((prefix) => isUnder(loaded, prefix));
+  const filling = fillingOf(meta).filter(([prefix]) => isUnder(follow, prefix));
+  const held = [...loaded, ...filling.map(([prefix]) => prefix)];
+  const isCovered = [...meta.loaded, ...(meta.filling?.prefixes ?? []).map(([it]) => it)].every((it) =>
+    isUnder(held, it),
+  );
+  const version = randomHex(random, 16);
   const entries = isCovered ? [] : pages.range({ from: '', before: null }).entries;
   const denied = meta.denied.filter((prefix) => follow.includes(prefix));
   return {
-    meta: { follow, called, loaded, denied, version: randomHex(random, 16) },
-    changes: new Map(entries.filter(([key]) => !isUnder(loaded, key)).map(([key]) => [key, [key]])),
+    meta: { follow, called, loaded, denied, version, filling: nextFilling(meta, version, filling) },
+    changes: new Map(entries.filter(([key]) => !isUnder(held, key)).map(([key]) => [key, [key]])),
     pages: 'rewrite',
   };
 }

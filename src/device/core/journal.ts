@@ -75,6 +75,7 @@ export function plan(state: Planned, update: Update, { text, age }: Last, newId:
     texts.push([id, JSON.stringify(update.partial)]);
     meta.partial = [...state.meta.partial, id];
   }
+  if (meta.partial?.length === 0) meta.bookmark = null;
   const unused = meta.partial?.length === 0 ? [...state.meta.partial] : [];
   const problems = {
     added: state.problems.placed(update.problems ?? [], new Set(update.dismissed)),

@@ -4,16 +4,7 @@ import type { Random } from '../../base/random.js';
 import { backoffMs } from '../../base/retry/backoff.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import { PING_MS, PING_SLOT_MS, REQUESTS_MAX } from '../protocol/limits.js';
-import type {
-  Answers,
-  Channel,
-  DeviceMessage,
-  Dial,
-  Edit,
-  PushedWrite,
-  Request,
-  ServerMessage,
-} from '../protocol/messages.js';
+import type { Answers, Channel, DeviceMessage, Dial, PushItem, Request, ServerMessage } from '../protocol/messages.js';
 import { fromWireError } from '../protocol/values.js';
 import { Refusals } from './refusals.js';
 
@@ -35,10 +26,12 @@ const PROBE_MS = 5_000;
 const LOOK_MS = 1_000;
 const LOOK_FACTOR = 500;
 
+/** The messages that a link passes on. */
+export type Received = Extract<ServerMessage, { type: 'welcome' | 'state' | 'pushed' | 'pong' }>;
+
 /** One connection, from the moment at which the link wants it. */
 export interface Session {
-  /** Takes the messages that the link does not handle itself. */
-  receive(message: Extract<ServerMessage, { type: 'welcome' | 'state' | 'pushed' }>): void;
+  receive(message: Received): void;
   /** Called once, when the connection has ended. */
   ended(): void;
 }
@@ -101,6 +94,11 @@ export class Link {
     return servers[this.#position % servers.length] ?? '';
   }
 
+  /** The part of their length that large messages take on the link. */
+  get packedRatio(): number {
+    return this.#channel?.packedRatio?.() ?? 1;
+  }
+
   /** Without `isWanted`, the link connects only while requests are in flight. */
   want(isWanted: boolean): void {
     this.#isWanted = isWanted;
@@ -152,7 +150,12 @@ export class Link {
     if (this.isWelcomed) this.#arm(PROBE_MS, () => this.restart());
   }
 
-  /** Notes that the connection has done useful work, so that the next pause is short. */
+  /** Notes that the connection has carried new data, so that the next pause is short. */
+  progressed(): void {
+    this.#failures = 0;
+  }
+
+  /** Like `progressed`, when nothing more is on its way. A large message may otherwise need the long time for a reply. */
   worked(): void {
     this.#failures = 0;
     this.#replyMs = REPLY_MS;
@@ -179,8 +182,8 @@ export class Link {
     this.#parts.changed();
   }
 
-  /** Sends a message, after connecting if it is the hello. */
-  send(message: DeviceMessage<PushedWrite | Edit>): void {
+  /** Sends a message, after connecting if it is the hello. Returns its length. */
+  send(message: DeviceMessage<PushItem>): number {
     const session = this.#session;
     this.#channel ??= this.#parts.dial(this.server, {
       message: (text) => session === this.#session && this.#receive(text),
@@ -189,7 +192,7 @@ export class Link {
     if (message.type === 'hello') this.#presented = { token: message.token };
     const text = JSON.stringify(message);
     this.#channel.send(text);
-    if (message.type === 'ack' || message.type === 'ask' || message.type === 'writers') return;
+    if (message.type === 'ack' || message.type === 'ask' || message.type === 'writers') return text.length;
     this.#isAwaiting = true;
     const timeOut = (): void => {
       const error = new BaristaError(
@@ -205,6 +208,7 @@ export class Link {
       if (graceMs) this.#arm(graceMs, timeOut);
       else timeOut();
     });
+    return text.length;
   }
 
   /** Sends a request once a server is reachable. It fails when every server has failed. Returns its cancellation. */
@@ -237,7 +241,6 @@ export class Link {
     this.#arm(PING_MS - (this.#parts.clock.now() % PING_SLOT_MS), () => this.send({ type: 'ping' }));
     if (message.type === 'error') return this.fail(fromWireError(message.error));
     if (message.type === 'answer') return this.#answered(message);
-    if (message.type === 'pong') return;
     if (message.type === 'welcome') {
       this.refusals.accepted(this.server);
       this.isWelcomed = true;

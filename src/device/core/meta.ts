@@ -2,13 +2,29 @@ import { DEVICE_DIGITS } from '../../base/device-id.js';
 import { countBefore } from '../../base/maps.js';
 import { assert } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
-import type { Cursor, Writer } from '../protocol/messages.js';
+import type { Cursor, Filling, Walked, Writer } from '../protocol/messages.js';
 import { isUnder } from '../protocol/values.js';
 
 /** The version of the journal and outbox records. The next commit upgrades a storage of version 1 (editions.ts). */
 export const FORMAT = 2;
 
 type NumberRange = readonly [first: number, last: number];
+
+/** The new prefixes of which the state `version` has a part, and how much of them has arrived (filling.ts). */
+export interface StoredFilling {
+  readonly version: string;
+  readonly prefixes: readonly Filling[];
+  readonly keys: number;
+  readonly bytes: number;
+}
+
+/** Where an incomplete download continues. */
+export interface Bookmark extends Walked {
+  /** Identifies the keys that its server sent changes of. */
+  readonly scope: number;
+  /** The number of connections in a row that have only repeated changes. */
+  readonly stalls: number;
+}
 
 /** All that a device stores besides its keys, its outbox and its problems. */
 export interface Meta {
@@ -34,6 +50,11 @@ export interface Meta {
   readonly version: string;
   /** The pages that hold the changes of an incomplete download, in order. They apply to `version`. */
   readonly partial: readonly string[];
+  /** It holds only for that `version` and number of pages, because an earlier release changes those without it. */
+  readonly bookmark?: (Bookmark & { readonly version: string; readonly pages: number }) | null;
+  readonly filling?: StoredFilling | null;
+  /** See `LastSync`. Absent: never. */
+  readonly syncedAt?: number;
   /**
    * The number and tag of the last write that the stored state includes. The number is a server's word: it falls after the
    * restore of a server. A renewal may reset it to 0.

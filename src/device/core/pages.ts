@@ -83,7 +83,7 @@ export function merged(entries: readonly Entry[], changes: readonly Change[]): E
   return at === entries.length ? all : all.concat(entries.slice(at));
 }
 
-function lastingDigest(change: Change | undefined): number {
+export function lastingDigest(change: Change | undefined): number {
   return isEntry(change) && change[3] === undefined ? digestOf(change) : 0;
 }
 

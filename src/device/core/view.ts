@@ -31,6 +31,7 @@ export interface Shown {
 export class View {
   readonly #store: Store;
   readonly #procedures: Procedures;
+  #written: ReadonlySet<string> | null = null;
   /** The servers' time of day. */
   readonly now: number;
 
@@ -67,7 +68,8 @@ export class View {
 
   /** The value of a key without the pending writes from the number `before` on; undefined if it is absent or unknown. */
   valueBefore(key: string, before: number): Uint8Array | undefined {
-    return this.#knows(key) ? this.#show(key, this.pages.get(key), before)?.value : undefined;
+    const entry = this.pages.get(key);
+    return entry !== undefined || this.#knows(key) ? this.#show(key, entry, before)?.value : undefined;
   }
 
   /** The keys of a range within `prefix`. Unless `isPartial`, it throws ERR_NOT_LOADED. */
@@ -87,7 +89,12 @@ export class View {
   }
 
   #knows(key: string): boolean {
-    return this.isLoaded(key) || this.#store.outbox.pendingOn.get(key)?.some(isDeciding) === true;
+    const { outbox } = this.#store;
+    if (this.isLoaded(key) || outbox.pendingOn.get(key)?.some(isDeciding) === true) return true;
+    // A write under a prefix that is still downloading stays readable when it is accepted.
+    if (this.pages.get(key) === undefined) return false;
+    this.#written ??= new Set(outbox.after(0).flatMap(({ parts }) => parts.map(([written]) => written)));
+    return this.#written.has(key);
   }
 
   #checkLoaded(key: string): void {

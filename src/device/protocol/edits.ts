@@ -1,4 +1,4 @@
-import type { Edit, PushedWrite } from './messages.js';
+import type { Edit, PushedWrite, Sequel } from './messages.js';
 
 /*
  * A text field writes its whole text with each keystroke. So a push may describe a write by its difference from the one
@@ -36,12 +36,24 @@ export function editOf(previous: PushedWrite, write: PushedWrite): Edit | null {
 export function edited(previous: PushedWrite, [tag, made, at, head, tail, middle]: Edit): PushedWrite {
   const text = textIn(previous) as string;
   const value = text.slice(0, head) + middle + text.slice(text.length - tail);
+  return followed(previous, [tag, made, at, previous.parts.map(([key, it, saw]) => [key, { ...it, value }, saw])]);
+}
+
+/** The sequel that turns `previous` into `write`; null if they differ in more than their operations, tags and times. */
+export function sequelOf(previous: PushedWrite, write: PushedWrite): Sequel | null {
+  const sequel: Sequel = [write.tag, write.made - previous.made, (write.at ?? 0) - (previous.at ?? 0), write.parts];
+  const restOf = (whole: PushedWrite): string => JSON.stringify({ ...whole, parts: [] });
+  return restOf(followed(previous, sequel)) === restOf(write) ? sequel : null;
+}
+
+/** The write that a sequel describes. */
+export function followed(previous: PushedWrite, [tag, made, at, parts]: Sequel): PushedWrite {
   return {
     ...previous,
     number: previous.number + 1,
     tag,
     made: previous.made + made,
     at: (previous.at ?? 0) + at,
-    parts: previous.parts.map(([key, operation, saw]) => [key, { ...operation, value }, saw]),
+    parts,
   };
 }

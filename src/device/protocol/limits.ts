@@ -37,15 +37,10 @@ export const PROGRESS_WAIT_MS = 10_000;
 /** The most requests of one connection in flight. */
 export const REQUESTS_MAX = 8;
 
-/** Messages begin at the lower size, and grow while the link carries them quickly. */
-export const PAGE_BYTES_MIN = 8 * 1024;
+/** A page or push takes no further change or write beyond this size. */
 export const PAGE_BYTES_MAX = 256 * 1024;
-
-/** The size of the next message, after one of `bytes` took `ms` milliseconds to be acknowledged. */
-export function nextPageBytes(bytes: number, ms: number): number {
-  if (ms < 1_000) return Math.min(4 * bytes, PAGE_BYTES_MAX);
-  return ms > 8_000 ? Math.max(bytes / 2, PAGE_BYTES_MIN) : bytes;
-}
+/** The most pages, and the most pushes, that are not acknowledged yet. */
+export const PIECES_MAX = 48;
 
 /** The most fields of a patch whose digests a write carries. */
 export const HAD_FIELDS_MAX = 256;

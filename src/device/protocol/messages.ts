@@ -95,6 +95,11 @@ export interface PushedWrite {
  */
 export type Edit = readonly [tag: number, made: number, at: number, head: number, tail: number, middle: string];
 
+/** Like `Edit`, for a write with other operations. */
+export type Sequel = readonly [tag: number, made: number, at: number, parts: readonly Part[]];
+
+export type PushItem = PushedWrite | Edit | Sequel;
+
 /** The last write of a device that a server has accepted or refused. All fields are 0 if there is none. */
 export interface Mark {
   readonly number: number;
@@ -116,6 +121,17 @@ export type Refusal = readonly [number: number, code: string, message: string];
 export interface Cursor {
   readonly seen: readonly (readonly [origin: string, acceptTime: number])[];
   readonly recent: readonly [run: number, position: number] | null;
+}
+
+/** A new prefix of which a state has the keys up to `upTo`; null if it has none. */
+export type Filling = readonly [prefix: string, upTo: string | null];
+
+/** The progress of the changes to a state: those of the keys up to `upTo` have arrived at least as of `since`. */
+export interface Walked {
+  readonly upTo: string;
+  readonly since: Cursor['seen'];
+  /** Covers all changes that have arrived. A server that lacks any of them cannot continue. */
+  readonly reached: Cursor['seen'];
 }
 
 export interface WireConflict {
@@ -166,11 +182,17 @@ export interface SyncRequest {
   readonly wrote?: readonly string[];
   /** The server reports those that were dismissed in `retracted`. */
   readonly losses?: readonly ListedLoss[];
+  /** Set if the device takes many small pages, and their `walked`. A device of an earlier release omits it. */
+  readonly resumes?: true;
+  /** Asks the server to continue the changes from `cursor` here. */
+  readonly walked?: Walked;
+  /** Asks for states before new prefixes are complete, and names those that the state at `cursor` has in part. */
+  readonly filling?: readonly Filling[];
   /** Asks for a comparison: the first key and the digest of each range of the device's keys. */
   readonly ranges?: readonly (readonly [from: string, digest: number])[];
 }
 
-/** On the wire, `Item` includes `Edit`. */
+/** On the wire, `Item` is `PushItem`. */
 export interface Push<Item = PushedWrite> {
   readonly type: 'push';
   /** The mark that the writes follow. The server accepts nothing if its mark differs. */
@@ -228,6 +250,12 @@ export interface Welcome extends MarkReport {
   readonly resend: boolean;
   /** Set if a push may include edits. A server of an earlier release omits it. */
   readonly edits?: true;
+  /** Set if several pushes may be in flight, and may include sequels. A server of an earlier release omits it. */
+  readonly pipelines?: true;
+  /** Set if the server continues at the hello's `walked`. */
+  readonly resumed?: true;
+  /** The prefixes that the states complete by and by. The device also keeps these first keys of theirs. */
+  readonly filling?: readonly Filling[];
 }
 
 /** A page of a state. The device shows nothing of it before `end`. */
@@ -242,7 +270,13 @@ export interface StatePage {
   readonly lost?: readonly WireConflict[];
   /** About how many keys the prefixes have that the device has not loaded. It is sent once, during a long download. */
   readonly total?: number;
+  /** The progress of an incomplete state. It omits the fields that the last page had too. */
+  readonly walked?: Partial<Walked>;
+  /** The new positions of prefixes that are filling; true for one that is complete. */
+  readonly filled?: readonly (readonly [prefix: string, upTo: string | true])[];
   readonly end?: StateEnd;
+  /** In place of an `end` that differs from the last one only in its times. */
+  readonly endsAlike?: true;
 }
 
 export interface StateEnd extends MarkReport {

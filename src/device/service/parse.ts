@@ -7,7 +7,7 @@ import { BATCH_PARTS_MAX, DEFAULT_LIMITS, ORIGINS_MAX } from '../../base/limits.
 import { objectIn } from '../../kv/machine/json-fields.js';
 import { FORM_FIELDS_MAX } from '../../kv/machine/json-forms.js';
 import { DEPTH_MAX } from '../../kv/machine/json-text.js';
-import { edited, textIn } from '../protocol/edits.js';
+import { edited, followed, textIn } from '../protocol/edits.js';
 import {
   DEVICE_PROTOCOL,
   HAD_FIELDS_MAX,
@@ -22,7 +22,7 @@ import {
   WRITERS_MAX,
   WROTE_MAX,
 } from '../protocol/limits.js';
-import type { DeviceMessage, Edit, PushedWrite, SyncRequest, WireOperation } from '../protocol/messages.js';
+import type { DeviceMessage, Edit, PushedWrite, Sequel, SyncRequest, WireOperation } from '../protocol/messages.js';
 import { isUserName } from '../protocol/values.js';
 
 /** Tests one value. Unknown fields are ignored, so that a later version may add some. */
@@ -120,8 +120,9 @@ const WRITE = object({
 });
 const WRITES = list(WRITE, PUSH_WRITES_MAX);
 const EDIT = tuple(isTag, isNumber, isNumber, integer(), integer(), text());
+const SEQUEL = tuple(isTag, isNumber, isNumber, Array.isArray);
 
-/** Replaces the edits of a push by the writes that they describe. The caller validates the result. */
+/** Replaces the edits and sequels of a push by the writes that they describe. The caller validates the result. */
 function withoutEdits(items: unknown): unknown {
   if (!Array.isArray(items) || items.length > PUSH_WRITES_MAX) return items;
   const writes: PushedWrite[] = [];
@@ -129,8 +130,10 @@ function withoutEdits(items: unknown): unknown {
   for (const item of items) {
     const previous = writes.at(-1) as PushedWrite;
     const isEdit = EDIT(item) && WRITE(previous) && textIn(previous) !== undefined;
-    const write = isEdit ? edited(previous, item as Edit) : (item as PushedWrite);
-    if (isEdit) room -= JSON.stringify([write.parts, write.had, write.edits, write.covers]).length;
+    let write = item as PushedWrite;
+    if (isEdit) write = edited(previous, item as Edit);
+    else if (SEQUEL(item) && WRITE(previous)) write = followed(previous, item as Sequel);
+    if (write !== item) room -= JSON.stringify([isEdit && write.parts, write.had, write.edits, write.covers]).length;
     if (room < 0) throw malformed(`the edits of the push describe more than ${MESSAGE_BYTES_MAX} bytes`);
     writes.push(write);
   }
@@ -142,6 +145,7 @@ const isWriter: Check = (value) =>
 const WRITERS: Check = (value) =>
   list(tuple(isWriter, integer(NUMBER_MAX)), WRITERS_MAX)(value) && (value as []).length > 0;
 
+const SEEN = list(tuple(isOrigin, integer()), ORIGINS_MAX);
 const RANGES = list(tuple(text(DEFAULT_LIMITS.keyBytesMax + 1), integer()), RANGES_MAX + 2);
 
 function areAscending<T>(items: readonly T[], compare: (a: T, b: T) => number): boolean {
@@ -166,12 +170,14 @@ const MESSAGES: Readonly<Record<DeviceMessage['type'], Fields>> = {
         cursor: or(
           null,
           object({
-            seen: list(tuple(isOrigin, integer()), ORIGINS_MAX),
+            seen: SEEN,
             recent: or(null, tuple(integer(), integer())),
           }),
         ),
         wrote: optional(list(text(DEFAULT_LIMITS.keyBytesMax), WROTE_MAX)),
         losses: optional(list(tuple(text(DEFAULT_LIMITS.keyBytesMax), text(512), isNumber), PROBLEMS_MAX)),
+        walked: optional(object({ upTo: isPrefix, since: SEEN, reached: SEEN })),
+        filling: optional(list(tuple(isPrefix, or(null, isPrefix)), PREFIXES_MAX)),
         ranges: optional(areRanges),
       }),
     ),

@@ -7,6 +7,7 @@ import type { VersionVector } from '../core/model/version-vector.js';
 import type { KeyEntry } from '../core/ports/storage.js';
 import type { ClaimedState, ClaimedValue } from '../core/reads/claimed-state.js';
 import type { KvOperation } from '../machine/kv.js';
+import { Fill, type Filled, type FillRequest } from './fill.js';
 import { inSteps } from './steps.js';
 
 /** The most keys that one page examines. */
@@ -40,6 +41,10 @@ export interface FeedRequest {
   /** The prefixes that the cursor does not apply to. All their keys are reported. */
   readonly fresh?: readonly string[];
   readonly walked?: Walked | undefined;
+  /** True to set `walked` on every page that ends no state, also outside a walk. */
+  readonly isResumable?: boolean;
+  /** In place of `fresh`: the prefixes whose keys are added to the states by and by. */
+  readonly fill?: FillRequest | undefined;
   /** Hashes an entry, below `DIGEST_MODULUS`. It is needed for `ranges`, and for `FeedPage.unchanged`. */
   readonly digestOf?: (key: string, found: FoundValue) => number;
   /**
@@ -78,6 +83,8 @@ export interface FeedPage {
   readonly unchanged?: number;
   /** Set during a walk, for a follower that stores each page. */
   readonly walked?: Walked;
+  /** The progress of `fill`. It is set only together with `cursor`. */
+  readonly filled?: readonly Filled[];
   /** Set if the pages so far form a whole state, with whole batches only. */
   readonly cursor: FeedCursor | null;
 }
@@ -104,10 +111,17 @@ export class Feed {
   readonly #changed = new Set<string>();
   /** The keys whose values may change when received writes are claimed. */
   readonly #unclaimed = new Set<string>();
+  readonly #fill: Fill | null;
+  /** How far the follower is with the next state; null before its first page, and in a comparison. */
+  #progress: Walked | null = null;
+  /** The number of keys at the front of `#changed` that are sorted, and advance `#progress`. */
+  #sorted = 0;
   #claims: number;
   #walk: Generator<Extras, Extras> | null = null;
   /** True if the last page did not complete a state, or there was none. */
   #isOpen = true;
+  /** True while the next state has no page. */
+  #isAtStart = true;
   #failure: BaristaError | null = null;
   /** The page that is being filled. */
   #page = { changes: [] as FeedChange[], room: 0, examined: 0, now: 0 };
@@ -118,7 +132,8 @@ export class Feed {
     this.#recent = recent;
     this.#onClose = onClose;
     this.#claims = state.claims;
-    const { ranges, prefixes } = request;
+    const { ranges, prefixes, fill } = request;
+    this.#fill = fill === undefined ? null : new Fill(fill);
     const keys = this.#changedSinceCursor();
     if (keys === null) this.#walk = ranges === undefined ? this.#resume() : this.#compare(ranges);
     else for (const key of keys) if (prefixes.some((prefix) => key.startsWith(prefix))) this.changing(key);
@@ -127,6 +142,10 @@ export class Feed {
   /** True if the feed must be checked again when the replica has claimed writes. */
   get awaitsClaims(): boolean {
     return this.#unclaimed.size > 0 || !this.#state.isReadable;
+  }
+
+  get isFilling(): boolean {
+    return this.#fill?.isDone === false;
   }
 
   /** The number of changed keys that wait to be reported. */
@@ -161,8 +180,9 @@ export class Feed {
     this.#page = { changes, room: bytesMax, examined: 0, now };
     if (this.#walk !== null) {
       const step = this.#walk.next();
+      this.#isAtStart = false;
       if (step.done === true) this.#walk = null;
-      return { changes, ...step.value, cursor: null };
+      return { changes, ...step.value, ...this.#walked, cursor: null };
     }
     // A received write is in the log before the replica claims it, and the feed reads only claimed writes. The claim then
     // changes the value without touching the key, so no call of `changing` announces it.
@@ -171,20 +191,16 @@ export class Feed {
       for (const key of this.#unclaimed) this.#changed.add(key);
       this.#unclaimed.clear();
     }
-    if (this.#changed.size === 0 && !this.#isOpen) return null;
-    for (const key of this.#changed) {
-      if (this.#isFull) break;
-      this.#changed.delete(key);
-      const entry = this.#state.entryOf(key);
-      this.#examine(key, entry);
-      if (!this.#isWaking(key)) this.#report(key, this.request.keysOnly ? null : this.#read(key, entry));
-    }
+    if (this.#changed.size === 0 && !this.#isOpen && !this.isFilling) return null;
+    this.#reportChanged();
     this.#isOpen = this.#changed.size > 0;
-    if (this.#isOpen) return { changes, cursor: null };
+    if (this.#isOpen) return { changes, ...this.#walked, cursor: null };
+    this.#progress = null;
+    const filled = this.#fill?.isDone === false ? { filled: this.#advance(this.#fill) } : {};
     // A claim changes values without adding to the recent changes. A follower that resumed from this position after the
     // claim would miss those keys, so it gets none, and resumes by a walk.
     const recent = this.#unclaimed.size === 0 ? this.#recent.position() : null;
-    return { changes, cursor: { seen: this.#state.seen.clone(), recent } };
+    return { changes, ...filled, cursor: { seen: this.#state.seen.clone(), recent } };
   }
 
   close(): void {
@@ -192,10 +208,58 @@ export class Feed {
     this.#onClose();
   }
 
+  get #walked(): Extras {
+    return this.#progress === null ? {} : { walked: this.#progress };
+  }
+
+  #reportChanged(): void {
+    const { isResumable, keysOnly, onNewer } = this.request;
+    const changed = this.#changed;
+    // No earlier page of this state may have had changes, since `#progress` would not describe them.
+    if (isResumable === true && this.#isAtStart && changed.size > 1) {
+      const keys = [...changed].sort(compareKeys);
+      changed.clear();
+      for (const key of keys) changed.add(key);
+      this.#sorted = keys.length;
+      this.#progress = { upTo: '', since: this.#state.seen.clone() };
+    }
+    for (const key of changed) {
+      if (this.#isFull) break;
+      changed.delete(key);
+      const entry = this.#state.entryOf(key);
+      this.#examine(key, entry);
+      const isSorted = this.#sorted-- > 0;
+      if (this.#isWaking(key)) continue;
+      if (this.#fill?.reports(key) === false) onNewer?.(key);
+      else this.#report(key, keysOnly ? null : this.#read(key, entry));
+      if (isSorted) this.#reach(key);
+    }
+    this.#isAtStart = changed.size === 0;
+  }
+
+  #reach(key: string): void {
+    const progress = this.#progress;
+    if (progress !== null && compareKeys(key, progress.upTo) > 0) this.#progress = { ...progress, upTo: key };
+  }
+
+  #advance(fill: Fill): readonly Filled[] {
+    const visit = (key: string, entry: KeyEntry<KvOperation> | null): void => {
+      if (entry === null) this.#page.examined += 1;
+      else {
+        this.#examine(key, entry);
+        const found = this.#read(key, entry);
+        if (found === null) this.request.onNewer?.(key);
+        else this.#report(key, found);
+      }
+    };
+    return fill.advance(this.#state.walk.bind(this.#state), visit, () => this.#isFull);
+  }
+
   /** The keys that may have changed since the follower's state; null if only a walk can find them. */
   #changedSinceCursor(): Iterable<string> | null {
     const { cursor, fresh = [], ranges, walked, keysOnly } = this.request;
     if (keysOnly === true) return [];
+    if (walked === undefined && cursor === null && this.#fill !== null) return [];
     const hasWholeState = fresh.length === 0 && ranges === undefined && walked === undefined;
     return hasWholeState && cursor?.recent != null ? this.#recent.since(cursor.recent) : null;
   }
@@ -205,12 +269,17 @@ export class Feed {
     const { prefixes, cursor, fresh = [], walked, digestOf, onNewer } = this.request;
     const state = this.#state;
     const since = walked === undefined ? state.seen.clone() : state.rebased(walked.since);
+    const fill = this.#fill;
     let unchanged = 0;
+    if (this.request.isResumable === true) this.#progress = { upTo: walked?.upTo ?? '', since };
     for (const prefix of prefixes) {
+      if (fill?.holdsNothingOf(prefix) === true) continue;
       // A fork may have renamed writes since the cursor was made. Its entry for that origin would hide the other branch.
       const had = fresh.includes(prefix) || cursor === null ? undefined : state.rebased(cursor.seen);
       const isWalked = (key: string): boolean => walked !== undefined && compareKeys(key, walked.upTo) <= 0;
       const visit = (key: string, entry: KeyEntry<KvOperation>): void => {
+        if (fill?.holds(key) === false) return;
+        this.#reach(key);
         const known = isWalked(key) ? since : had;
         if (known === undefined || state.isNewerThan(known, key, entry)) {
           const found = this.#read(key, entry);
@@ -234,7 +303,7 @@ export class Feed {
     const steps = inSteps((after, pauseAt) => {
       this.#state.walkDeleted(prefix, after, (key, stamp) => {
         this.#page.examined += 1;
-        const isNew = !known.includes(stamp) && !this.#isHidden(key);
+        const isNew = !known.includes(stamp) && !this.#isHidden(key) && this.#fill?.holds(key) !== false;
         // The key may have been written again since its delete.
         if (isNew && this.#read(key, this.#state.entryOf(key)) === null) this.#report(key, null);
         return this.#isFull ? pauseAt(key) : true;

@@ -1,0 +1,77 @@
+import { Flow, type FlowOptions, type Piece } from '../../base/flow/flow.js';
+import { MESSAGE_BYTES_MAX, PAGE_BYTES_MAX, PIECES_MAX } from './limits.js';
+
+/** A message of this size on the link is sent without flow control, so that a change of a few keys takes one trip. */
+const SMALL_BYTES = 8 * 1024;
+/** The next data may not compress at all, so a message is at most this many times as long as it should be on the link. */
+const EXPANSION_MAX = 8;
+
+/** For a peer that takes many messages at a time. */
+export const PIPELINED: FlowOptions = { piecesMax: PIECES_MAX, pieceBytesMax: PAGE_BYTES_MAX };
+
+/** For a peer of release 0.7.0 or earlier. It compresses nothing, so small messages would cost it more. */
+export function unpipelined(piecesMax: number): FlowOptions {
+  return { piecesMax, pieceBytesMin: SMALL_BYTES, pieceBytesMax: PAGE_BYTES_MAX, targetMs: 1_000, targetRoundTrips: 5 };
+}
+
+interface Sent {
+  /** Null for a message outside a backlog. */
+  readonly piece: Piece | null;
+  readonly length: number;
+  readonly isFull: boolean;
+}
+
+/** The unacknowledged pages or pushes of a connection. A full one begins a backlog, whose messages `Flow` paces. */
+export class SendWindow {
+  readonly #flow: Flow;
+  readonly #piecesMax: number;
+  readonly #smallMax: number;
+  #sent: Sent[] = [];
+  #isBacklog = false;
+
+  /** Outside a backlog, `smallMax` messages are in flight, and further changes share the next. */
+  constructor(options: FlowOptions, smallMax: number) {
+    this.#flow = new Flow(options);
+    this.#piecesMax = options.piecesMax;
+    this.#smallMax = smallMax;
+  }
+
+  /** The length that the next message should have. `ratio` is the part of its length that it will take on the link. */
+  lengthFor(ratio = 1): number {
+    const bytes = this.#isBacklog ? this.#flow.pieceBytes : SMALL_BYTES;
+    return Math.min(Math.round(bytes / Math.max(ratio, 1 / EXPANSION_MAX)), PAGE_BYTES_MAX);
+  }
+
+  /** How long the next message must wait; infinite if an acknowledgement must arrive first. */
+  waitMs(now: number): number {
+    const flow = this.#flow;
+    const sent = this.#sent;
+    const small = sent.filter(({ piece }) => piece === null).length;
+    const length = sent.reduce((sum, it) => sum + it.length, 0);
+    if (sent.length >= this.#piecesMax || length >= MESSAGE_BYTES_MAX) return Number.POSITIVE_INFINITY;
+    if (!this.#isBacklog) return small < this.#smallMax ? 0 : Number.POSITIVE_INFINITY;
+    // A window of one piece measures the round trip of the empty link.
+    return small > 0 && flow.windowBytes <= flow.pieceBytes ? Number.POSITIVE_INFINITY : flow.waitMs(now);
+  }
+
+  /** `isFull`: more data waits. */
+  sent(now: number, length: number, isFull: boolean, ratio = 1): void {
+    const bytes = Math.ceil(length * Math.max(ratio, 1 / EXPANSION_MAX));
+    this.#sent.push({ piece: this.#isBacklog ? this.#flow.sent(now, bytes) : null, length, isFull });
+    this.#isBacklog = isFull;
+  }
+
+  /** Takes the acknowledgement of the oldest message. False if none awaited one. */
+  acknowledged(now: number): boolean {
+    const sent = this.#sent.shift();
+    if (sent?.piece) this.#flow.arrived(sent.piece, now, sent.isFull);
+    return sent !== undefined;
+  }
+
+  /** Prepares for another connection. */
+  broke(): void {
+    this.#sent = [];
+    this.#isBacklog = false;
+    this.#flow.broke();
+  }
+}

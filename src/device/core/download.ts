@@ -220,6 +220,11 @@ export class Download {
     return isNew ? 'progress' : 'nothing new';
   }
 
+  /** Stores what has arrived, since the application may be closed before the next connection. */
+  *interrupted(): Task<void> {
+    if (this.#bookmark !== null) yield* this.#save([], true);
+  }
+
   #isNew(changes: readonly Change[], walked: StatePage['walked']): boolean {
     const hasMoved = this.#bookmark !== null && (walked?.upTo ?? this.#bookmark.upTo) !== this.#bookmark.upTo;
     // A comparison drops the keys of a range before it sends them.
@@ -310,7 +315,7 @@ export class Download {
   }
 
   /** Stores the changes of an incomplete state from time to time, so that a restart does not lose them. */
-  *#save(changes: readonly Change[]): Task<void> {
+  *#save(changes: readonly Change[], isUrgent = false): Task<void> {
     if (!this.#maySave) return;
     const unsaved = this.#unsaved;
     const now = this.#clock.now();
@@ -318,7 +323,7 @@ export class Download {
       unsaved.changes.push(change);
       unsaved.bytes += sizeOf(change);
     }
-    const isDue = Math.abs(now - unsaved.since) >= UNSAVED_MS_MAX;
+    const isDue = isUrgent || Math.abs(now - unsaved.since) >= UNSAVED_MS_MAX;
     if (unsaved.bytes <= (isDue ? this.#repeatedBytesMax : UNSAVED_BYTES_MAX)) return;
     this.#unsaved = { changes: [], bytes: 0, since: now };
     const decide = (): Update | null => {

@@ -33,7 +33,7 @@ export type Received = Extract<ServerMessage, { type: 'welcome' | 'state' | 'pus
 export interface Session {
   receive(message: Received): void;
   /** Called once, when the connection has ended. */
-  ended(): void;
+  ended(hasFailed: boolean): void;
 }
 
 export interface LinkParts {
@@ -170,7 +170,7 @@ export class Link {
     else if (presented !== null) this.refusals.unreachable(this.server);
     // A connection that had worked ends routinely, for example when its token expires.
     if (this.#failures > 0 || !this.isWelcomed) this.#position += 1;
-    this.#end();
+    this.#end(true);
     this.error = error;
     const round = Math.floor(this.#failures / servers.length);
     this.#failures += 1;
@@ -280,7 +280,7 @@ export class Link {
     this.#cancel = this.#parts.timers.after(ms, run);
   }
 
-  #end(): void {
+  #end(hasFailed = false): void {
     const session = this.#session;
     const channel = this.#channel;
     this.#cancel?.();
@@ -292,7 +292,7 @@ export class Link {
     this.#isAwaiting = false;
     this.#sent.clear();
     channel?.close();
-    session?.ended();
+    session?.ended(hasFailed);
   }
 }
 

@@ -79,10 +79,12 @@ export class SyncSession implements Session, PushingSession {
     this.step(this.#page(page, isAcknowledged));
   }
 
-  ended(): void {
+  ended(hasFailed: boolean): void {
     this.hasEnded = true;
     for (const cancel of this.#timers.values()) cancel();
     this.pusher.ended();
+    const { steps, download } = this.#context;
+    if (hasFailed && this.welcome !== null) steps.add(download.interrupted(), () => undefined);
   }
 
   /** Reacts to a change of the storage. */

@@ -110,6 +110,8 @@ export class UnsentNotice {
     }
     const asking = links.find(({ contact }) => contact.wasAsked(ASKED_MS));
     if (asking !== undefined) {
+      // On the longest link, a notice and a pull take as long as one period.
+      if (now - (this.#stuck?.since ?? now) < 2 * STUCK_MS) return null;
       return `replica ${asking.peer} requests them, but has accepted none. If that persists, run \`barista status\` there: it shows whether the transfer, its disk or its drift limit is the cause`;
     }
     return 'no peer requests them. Check that peers can reach this replica at its listening or --advertise address';

@@ -3,9 +3,14 @@ const MIB = 1024 * KIB;
 
 /** A page ends with the row that reaches this size. */
 export const PAGE_BYTES_MAX = 256 * KIB;
-/** A site halves its pages down to this size while they fail, or take longer than SLOW_PAGE_MS. */
+/** On a link whose round trip holds more, pages grow up to this size. */
+export const LONG_PAGE_BYTES_MAX = 5 * MIB;
+/** A site shrinks its pages down to this size while they fail, or take longer than both PAGE_MS and PAGE_ROUND_TRIPS. */
 export const PAGE_BYTES_MIN = 2 * KIB;
-export const SLOW_PAGE_MS = 5_000;
+export const PAGE_MS = 3_000;
+export const PAGE_ROUND_TRIPS = 12;
+/** The first page of a feed or a recovery. An upload waits for one such page at most. */
+export const FIRST_DOWNLOAD_BYTES = 8 * KIB;
 /** The number of rows in a page that is read from the engine, and in one that a site sends. */
 export const PAGE_ROWS_MAX = 1_000;
 export const MESSAGE_ROWS_MAX = 8_192;

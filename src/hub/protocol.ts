@@ -10,6 +10,7 @@ import { unwrappedKeyOf } from './held-rows.js';
 import {
   FEEDS_PER_SITE_MAX,
   HELD_KEYS_MAX,
+  LONG_PAGE_BYTES_MAX,
   MESSAGE_BYTES_MAX,
   MESSAGE_ROWS_MAX,
   PAGE_BYTES_MAX,
@@ -32,7 +33,7 @@ export const SITE_HEADER = 'barista-site';
 export const CERTIFICATE_HEADER = 'barista-certificate';
 /** The request header with the record that has lifted the replica's revocation, in base64. */
 export const LIFT_HEADER = 'barista-lift';
-/** A header of the request and of the response: neither side pings between calls, and both read packed heads. */
+/** A header of the request and of the response: neither side pings between calls, and both read packed heads and answer pings. */
 export const QUIET_HEADER = 'barista-quiet';
 
 export type Request =
@@ -117,6 +118,8 @@ export interface HubCalls {
   onWake: () => void;
   /** True while the worker also calls `onWake` for any other change of the site, so that reports can be omitted. */
   readonly isQuiet?: boolean;
+  /** The duration of the quickest call of the connection, in milliseconds. */
+  readonly roundTripMs?: number | undefined;
   /** Returns a text that changes with the credentials that the next connection would show. */
   credentials?(): string;
   call<Name extends Request['call']>(
@@ -246,7 +249,7 @@ export function decodeMessage(
 export function requestOf({ head, rows }: Message<unknown>): Request {
   const { call, report, wantsPeers, follows, position, after, since, feed, feeds, bytesMax: asked } = fieldsOf(head);
   const isAfterKey = typeof after === 'string' && (after === '' || checkRowKey(after) === null);
-  const bytesMax = isCount(asked) ? Math.min(asked, PAGE_BYTES_MAX) : PAGE_BYTES_MAX;
+  const bytesMax = isCount(asked) ? Math.min(asked, LONG_PAGE_BYTES_MAX) : PAGE_BYTES_MAX;
   if (call === 'state') return { call, report: report === null ? null : reportOf(report), wantsPeers: !!wantsPeers };
   if (call === 'sweep' && isAfterKey) return { call, after };
   if (call === 'scan' && isAfterKey && isCount(since)) return { call, after, since, bytesMax };

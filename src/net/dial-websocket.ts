@@ -78,9 +78,14 @@ export class DialedWebSocket extends WebSocket {
     for (; bytes.length - at > FRAGMENT_BYTES; at += FRAGMENT_BYTES) {
       this.send(bytes.subarray(at, at + FRAGMENT_BYTES), { binary, fin: false });
       this.ping(PROGRESS);
-      this.#hasSentLarge = true;
     }
     this.send(bytes.subarray(at), { binary, fin: true });
+    this.watchSent(bytes.length);
+  }
+
+  /** Records a message of this size that the caller sends itself, with its own pings. */
+  watchSent(bytes: number): void {
+    this.#hasSentLarge ||= bytes > FRAGMENT_BYTES;
     this.#watch.start();
   }
 

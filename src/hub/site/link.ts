@@ -8,12 +8,14 @@ import { DeflateHistory } from '../../net/deflate-history.js';
 import { webFailureOf } from '../../net/dial-http.js';
 import { DialedWebSocket } from '../../net/dial-websocket.js';
 import { Cuts } from '../../net/silence-watch.js';
+import { monotonicMs } from '../../net/system.js';
 import { chainOfPeer, firstExpiry, issuersOf } from '../../net/tls/chain.js';
 import { CredentialFiles } from '../../net/tls/credential-files.js';
 import { TrafficMeter } from '../../net/traffic-meter.js';
 import type { Row } from '../engine.js';
 import { keepAlive } from '../heartbeat.js';
 import { LIFT_BYTES_MAX, MESSAGE_BYTES_MAX, SILENCE_MS_MAX } from '../limits.js';
+import { PacedSender } from '../paced-sender.js';
 import {
   CERTIFICATE_HEADER,
   decodeMessage,
@@ -63,7 +65,10 @@ export class HubLink implements HubCalls {
   readonly #cuts = new Cuts();
   /** Null unless the worker of the connection has agreed to be quiet. */
   #heads: { readonly sent: DeflateHistory; readonly received: DeflateHistory } | null = null;
+  #paced: PacedSender | null = null;
   #pending: Pending | null = null;
+  #sentAt = 0;
+  roundTripMs: number | undefined;
   #calls = 0;
   readonly meter: TrafficMeter;
   #isClosed = false;
@@ -89,7 +94,7 @@ export class HubLink implements HubCalls {
       const bytes = encodeMessage(request, rows, isRoutine(request) ? this.#heads?.sent : undefined);
       this.#calls += 1;
       if (this.#socket === null) this.#connect(bytes);
-      else this.#socket.sendWatched(bytes);
+      else this.#send(this.#socket, bytes);
       this.#pending = { resolve: resolve as Pending['resolve'], reject };
     });
   }
@@ -157,9 +162,10 @@ export class HubLink implements HubCalls {
         socket.on('message', countTraffic).on('ping', countTraffic);
         const isQuiet = QUIET_HEADER in response.headers && socket === this.#socket;
         if (isQuiet) this.#heads = { sent: new DeflateHistory(), received: new DeflateHistory() };
+        if (isQuiet) this.#paced = new PacedSender(socket, response.socket);
         keepAlive(socket, response.socket, isQuiet ? () => this.#pending && this.#calls : null);
       })
-      .once('open', () => socket.sendWatched(first))
+      .once('open', () => this.#send(socket, first))
       .once('unexpected-response', (_request, response) => {
         this.meter.watch(response.socket);
         void refusalIn(response, url).then((error) => this.#drop(socket, error));
@@ -169,6 +175,13 @@ export class HubLink implements HubCalls {
       .once('close', () => this.#drop(socket, connectionError(url, 'the connection was closed or timed out')));
   }
 
+  #send(socket: DialedWebSocket, bytes: Uint8Array): void {
+    this.#sentAt = monotonicMs();
+    if (this.#paced === null) return socket.sendWatched(bytes);
+    this.#paced.send(bytes);
+    socket.watchSent(bytes.length);
+  }
+
   #receive(socket: WebSocket, bytes: Buffer): void {
     if (socket !== this.#socket) return;
     try {
@@ -176,6 +189,7 @@ export class HubLink implements HubCalls {
       if ('wake' in head) return this.onWake();
       if ('error' in head) throw errorOf(head.error);
       if (this.#pending === null) throw malformed('a reply without a call');
+      this.roundTripMs = Math.min(this.roundTripMs ?? Number.POSITIVE_INFINITY, monotonicMs() - this.#sentAt);
       this.#pending.resolve({ head: head.reply, rows });
       this.#pending = null;
     } catch (thrown) {
@@ -187,7 +201,8 @@ export class HubLink implements HubCalls {
     if (socket !== this.#socket) return;
     const pending = this.#pending;
     this.#socket = null;
-    this.#heads = null;
+    this.#heads = this.#paced = null;
+    this.roundTripMs = undefined;
     this.#pending = null;
     socket.terminate();
     if (pending === null) this.onWake();

@@ -5,7 +5,7 @@ import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Feed, Walked } from '../../kv/feed/feed.js';
 import type { Position, Report, Row } from '../engine.js';
-import { MESSAGE_ROWS_MAX, PAGE_ROWS_MAX, TRAIL_BYTES_MAX } from '../limits.js';
+import { MESSAGE_ROWS_MAX, PAGE_BYTES_MAX, PAGE_ROWS_MAX, TRAIL_BYTES_MAX } from '../limits.js';
 import type { HubCalls } from '../protocol.js';
 import { encodeCursor, type Merged, type SiteCursor } from './cursor.js';
 import type { Downloads } from './downloads.js';
@@ -24,6 +24,7 @@ const ATTEMPTS_MAX = 16;
 /** The number of replicas whose last page a cursor names. Any other must find its changes by a walk again. */
 const SENDERS_MAX = 16;
 const FEW_KEYS = 256;
+const LONG_PAGE_STEPS = 2;
 /** The estimated size of a row without its key, value and trail, after compression. */
 const ROW_BYTES = 48;
 
@@ -193,6 +194,9 @@ export class Sender {
   /** A small backlog goes into one page. A large one is sent in the order of its keys, so that it can be resumed. */
   #walkIfDue(): void {
     if (this.#walk.phase === 'keys' && this.#pending.size === 0) this.#walkOn();
+    // A long page needs the keys of several steps.
+    for (let left = LONG_PAGE_STEPS; left > 0 && this.#parts.size.bytesMax > PAGE_BYTES_MAX; left--)
+      if (this.#walk.phase === 'keys' && this.#pending.size < MESSAGE_ROWS_MAX) this.#walkOn();
     const pendingMax = this.#page === null ? FEW_KEYS : 0;
     if (this.#walk.phase === 'tombstones' && this.#pending.size <= pendingMax) this.#walkOn();
   }
@@ -258,9 +262,11 @@ export class Sender {
       }
       const wasUnsendable = this.#unsendable.delete(key);
       if (wasUnsendable && this.#unsendable.size === 0) this.problem = null;
-      taken.push({ key, change, state });
       const bytes = state === null ? 0 : this.#core.rules.machine.sizeOf(state.operation);
       room -= ROW_BYTES + key.length + bytes + Math.min(trailBytesOf(state), TRAIL_BYTES_MAX + bytes);
+      // A large row after a long page could exceed the size of a message.
+      if (room < -PAGE_BYTES_MAX && taken.length > 0 && this.#parts.size.bytesMax > PAGE_BYTES_MAX) break;
+      taken.push({ key, change, state });
     }
     return taken;
   }
@@ -332,7 +338,10 @@ export class Sender {
     // A busy site always has changes from the last milliseconds. They are no backlog.
     const backlog = complete === null ? Math.max(1, this.backlog - sent.length) : this.#unsendable.size;
     const request = { call: 'commit', follows: view.position.page, position, report: report(backlog, cursor) } as const;
-    const { head } = await size.transfer(() => link.call(request, rows));
+    const { head } = await size.transfer(
+      () => link.call(request, rows),
+      () => this.#pending.size > sent.length,
+    );
     if (!head.isCommitted) return { kind: 'stale' };
     this.#confirm(id);
     const isSmall = complete !== null && this.#wasWhole && sent.length > 0;

@@ -74,7 +74,7 @@ export class Uplink {
     this.#parts = parts;
     this.#store = new LocalStore(driver, system.newId(), system.now);
     this.#downloads = new Downloads(link, system.steady);
-    this.#uploadSize = new PageSize(system.steady);
+    this.#uploadSize = new PageSize(link, system.steady);
     this.#history = new HistoryCache(this.#downloads);
     this.#feeds = new FeedFollower(this.#store, this.#downloads);
     this.#revocations = new SiteRevocations(this.#store, parts.permissions);

@@ -1,14 +1,42 @@
 import { type Engine, type Entry, type FeedEntry, sizeOfRow } from '../engine.js';
-import { PAGE_BYTES_MAX, PAGE_ROWS_MAX } from '../limits.js';
+import { MESSAGE_ROWS_MAX, PAGE_BYTES_MAX, PAGE_ROWS_MAX } from '../limits.js';
 import type { Message, Replies, Request } from '../protocol.js';
 
 export type FeedEngine = Pick<Engine, 'feed' | 'entriesOf' | 'hasLost'>;
 
+type FeedRequest = Request & { readonly call: 'feed' };
+type FeedReply = Message<Replies['feed']>;
+
+/** Answers a call of `feed`. A long page joins the answers that successive calls would get. */
+export async function feedPage(engine: FeedEngine, request: FeedRequest): Promise<FeedReply> {
+  let page = await enginePage(engine, request);
+  for (let added = page; request.bytesMax > PAGE_BYTES_MAX; page = joined(page, added)) {
+    const bytesMax = request.bytesMax - page.rows.reduce((sum, row) => sum + sizeOfRow(row), 0);
+    const after = added.head.seqs.at(-1);
+    const hasRoom = bytesMax > 0 && page.rows.length + PAGE_ROWS_MAX <= MESSAGE_ROWS_MAX;
+    if (after === undefined || page.head.isLast || page.head.isLost || !hasRoom) break;
+    added = await enginePage(engine, { ...request, after, bytesMax });
+    if (added.head.isLost) break;
+  }
+  return page;
+}
+
+function joined(first: FeedReply, { head, rows }: FeedReply): FeedReply {
+  const needs = new Map(first.head.needs);
+  for (const [feed, seq] of head.needs ?? []) needs.set(feed, Math.max(seq, needs.get(feed) ?? 0));
+  const overridden = [...(first.head.overridden ?? []), ...(head.overridden ?? []).map((i) => i + first.rows.length)];
+  const seqs = [...first.head.seqs, ...head.seqs];
+  return {
+    head: { ...head, seqs, ...(needs.size > 0 && { needs: [...needs], overridden }) },
+    rows: [...first.rows, ...rows],
+  };
+}
+
 /** Reads the next entries of a feed. Each gets the value that its key has in all the site's feeds together. */
-export async function feedPage(
+async function enginePage(
   engine: FeedEngine,
-  { feed, feeds = [feed], after, bytesMax }: Request & { readonly call: 'feed' },
-): Promise<Message<Replies['feed']>> {
+  { feed, feeds = [feed], after, bytesMax }: FeedRequest,
+): Promise<FeedReply> {
   const page = await engine.feed(feed, after);
   const { own, columns } = await lookUp(engine, feed, feeds, fitting(page, bytesMax));
   // The last feed with a put decides a key. Otherwise an old delete in one feed would erase the value of another.

@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Log, LogFields } from '../../base/log.js';
@@ -5,6 +6,7 @@ import { DeflateHistory } from '../../net/deflate-history.js';
 import { monotonicMs } from '../../net/system.js';
 import { type Engine, kindOf, type Row, type Site } from '../engine.js';
 import { MESSAGE_BYTES_MAX, QUIET_REVIEW_MS, RECHECK_MS, WORKER_HELD_BYTES_MAX } from '../limits.js';
+import { PacedSender } from '../paced-sender.js';
 import {
   decodeMessage,
   digestOfRevocations,
@@ -55,6 +57,8 @@ interface Admission {
   readonly site: Site;
   /** True if the replica has sent `QUIET_HEADER`. */
   readonly isQuiet: boolean;
+  /** The connection beneath the WebSocket. */
+  readonly carrier: Socket;
 }
 
 /** Answers the calls of one authenticated replica. */
@@ -72,11 +76,12 @@ export class SiteConnection {
   #isWoken = false;
   /** Absent unless the replica is quiet. */
   readonly #heads: { readonly sent: DeflateHistory; readonly received: DeflateHistory } | undefined;
+  readonly #paced: PacedSender | undefined;
   readonly #review: NodeJS.Timeout | undefined;
   /** The site as the replica knows it; null before its first call of `state`. */
   #told: { readonly page: string; readonly settings: string } | null = null;
 
-  constructor(socket: WebSocket, { claim, site, isQuiet }: Admission, shared: Shared) {
+  constructor(socket: WebSocket, { claim, site, isQuiet, carrier }: Admission, shared: Shared) {
     this.#socket = socket;
     this.#claim = claim;
     this.#shared = shared;
@@ -86,6 +91,7 @@ export class SiteConnection {
     this.#receipts?.note(site.contactAt, site.position);
     socket.on('message', (bytes: Buffer) => void this.#receive(bytes));
     if (!isQuiet) return;
+    this.#paced = new PacedSender(socket, carrier);
     this.#heads = { sent: new DeflateHistory(), received: new DeflateHistory() };
     this.#review = setInterval(() => void this.#wakeIfChanged(), QUIET_REVIEW_MS);
     socket.once('close', () => clearInterval(this.#review));
@@ -105,7 +111,7 @@ export class SiteConnection {
   #wake(): void {
     if (this.#isWoken) return;
     this.#isWoken = true;
-    this.#socket.send(encodeMessage({ wake: true }));
+    (this.#paced ?? this.#socket).send(encodeMessage({ wake: true }));
   }
 
   /** Reads the site in place of an omitted report, so that the replica learns of a change or an outage as soon. */
@@ -119,7 +125,8 @@ export class SiteConnection {
 
   async #receive(bytes: Buffer): Promise<void> {
     // A site makes one call at a time, and reads each response.
-    if (this.#isBusy || this.#socket.bufferedAmount > MESSAGE_BYTES_MAX) return this.#socket.terminate();
+    const isUnread = this.#paced?.isSending === true || this.#socket.bufferedAmount > MESSAGE_BYTES_MAX;
+    if (this.#isBusy || isUnread) return this.#socket.terminate();
     this.#isBusy = true;
     this.#calls += 1;
     const { tally, log, warn } = this.#shared;
@@ -152,7 +159,7 @@ export class SiteConnection {
     }
     tally.heldBytes -= held;
     this.#isBusy = false;
-    this.#socket.send(encodeMessage(response.head, response.rows, history));
+    (this.#paced ?? this.#socket).send(encodeMessage(response.head, response.rows, history));
   }
 
   async #answer(request: Request, rows: readonly Row[]): Promise<Answer> {

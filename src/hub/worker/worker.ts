@@ -266,7 +266,11 @@ export class Worker {
       countCall(this.tally, 'connect', 'ok');
       this.#upgrades.handleUpgrade(request, socket, head, (webSocket) => {
         const isQuiet = QUIET_HEADER in request.headers;
-        const connection = new SiteConnection(webSocket, { claim, site, isQuiet }, this.#shared);
+        const connection = new SiteConnection(
+          webSocket,
+          { claim, site, isQuiet, carrier: request.socket },
+          this.#shared,
+        );
         this.#connections.add(connection);
         webSocket.on('error', () => undefined).once('close', () => this.#connections.delete(connection));
         this.#limit(site.name, webSocket);

@@ -51,6 +51,11 @@ export interface LinkOptions {
   /** The link is up for `upMs` from now on, then down for `downMs`, and so on. Give both or neither. */
   readonly upMs?: number | undefined;
   readonly downMs?: number | undefined;
+  /**
+   * Cuts one direction: nothing leaves the node, or the first of two nodes (`out`), or nothing reaches it (`in`). Neither end
+   * is notified. As with TCP, the messages of a connection that outlasts the cut arrive afterwards.
+   */
+  readonly cut?: 'out' | 'in' | undefined;
 }
 
 /** Real replicas and devices with a simulated network, clock and storage. Its methods need no `this`. */

@@ -34,7 +34,7 @@ export function lagsOf(
 
 function lagOfReplica(node: ReplicaNode, peer: ReplicaNode, network: Network): Lag | null {
   const [own, theirs] = [node.running, peer.running];
-  if (own === null || theirs === null || !network.connects(node.machine, peer.machine)) return null;
+  if (own === null || theirs === null || !network.carries(node.machine, peer.machine)) return null;
   const link = own.driver.linkTo(peer.id);
   // A replica that has removed its link refuses the pulls of the other.
   if (link === undefined || theirs.driver.linkTo(node.id) === undefined) return null;
@@ -73,7 +73,7 @@ function lagOfDevice(
   const device = node.running;
   if (device === null || device.status.paused) return null;
   const isReachable = (replica: ReplicaNode): boolean =>
-    replica.running !== null && network.connects(node.machine, replica.machine);
+    replica.running !== null && network.carries(node.machine, replica.machine);
   const servers = node.servers.filter((server) => isReachable(server) && server.endpoint !== null);
   if (servers.length === 0) return null;
   // The device may have seen writes that only an unreachable replica has. No other server can then update it.

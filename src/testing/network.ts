@@ -53,6 +53,11 @@ export class Network {
     return this.#sides.get(a) === this.#sides.get(b);
   }
 
+  /** True if calls can pass between the machines, now or in the next spell of their link. */
+  carries(a: Machine, b: Machine): boolean {
+    return this.connects(a, b) && !this.#hops(a, b).some(([link]) => link.isCut);
+  }
+
   /** True unless a link between the machines waits for its next spell. */
   isUp(a: Machine, b: Machine): boolean {
     return this.#hops(a, b).every(([link]) => link.isUp);
@@ -62,7 +67,8 @@ export class Network {
   isMoving(upTo = Infinity, ...machines: readonly Machine[]): boolean {
     return [...this.#pipes].some(({ moving, machines: own }) => {
       const [first] = moving;
-      return first !== undefined && first <= upTo && machines.every((machine) => own.includes(machine));
+      if (first === undefined || first > upTo || !machines.every((machine) => own.includes(machine))) return false;
+      return this.carries(...(own as readonly [Machine, Machine]));
     });
   }
 
@@ -74,7 +80,7 @@ export class Network {
       this.#links.set(from, (this.#links.get(from) ?? new Map()).set(to, hop));
     add(a, b, [link, direction]);
     if (b !== null) add(b, a, [link, direction === 0 ? 1 : 0]);
-    link.set(options);
+    link.set(options, direction);
   }
 
   /**

@@ -192,3 +192,48 @@ it('refuses what is no link', async () => {
   for (const nodes of [[office], [office, office], [], 'office'])
     expect(() => cluster.setLink(nodes, {})).toThrow(error);
 });
+
+describe.each(Object.keys(NODES))('the link of a %s', (kind) => {
+  it.each([{ bytesPerSecond: 1 }, { delayMs: 60_000 }, { cut: 'in' }])('is good at once after %j', async (options) => {
+    const office = await officeWith(0);
+    const node = await NODES[kind]();
+    await cluster.converge();
+    cluster.setLink(node, options);
+    await office.session().put('product/tea', 'x'.repeat(1_000));
+    await cluster.advance(1_000);
+    expect(await countAt(node)).toBe(0);
+
+    cluster.setLink(node, {});
+    await cluster.advance(200);
+    expect(await countAt(node)).toBe(1);
+  });
+});
+
+describe('a link with one cut direction', () => {
+  it.each([
+    ['its own', (tablet) => [tablet, { cut: 'in' }]],
+    ['from it', (tablet, office) => [[tablet, office], { cut: 'in' }]],
+    ['to it', (tablet, office) => [[office, tablet], { cut: 'out' }]],
+  ])('delivers the write of a device, but not the acknowledgement: %s', async (_name, linkOf) => {
+    const office = await officeWith(0);
+    const tablet = await NODES.device();
+    await cluster.converge();
+    cluster.setLink([tablet, office], {});
+    const [nodes, options] = linkOf(tablet, office);
+    cluster.setLink(nodes, options);
+    await tablet.collection('product/').put('tea', '2');
+    await cluster.advance(1_000);
+    await cluster.converge();
+    expect([await countAt(office), tablet.status.pending]).toEqual([1, 1]);
+
+    await cluster.advance(10 * MINUTE);
+    cluster.setLink(nodes, {});
+    await cluster.converge();
+    expect(tablet.status.pending).toBe(0);
+  });
+
+  it('is refused unless it names the direction', async () => {
+    const office = await officeWith(0);
+    expect(() => cluster.setLink(office, { cut: true })).toThrow('cut must be "out" or "in"');
+  });
+});

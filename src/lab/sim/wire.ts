@@ -45,6 +45,8 @@ export class Wire {
   /** The connections that have something to send. The first one has its turn. */
   readonly #flows: Flow[] = [];
   #cancelTurn: Cancel = () => undefined;
+  /** When the packet whose turn it is will have gone through. */
+  #turnEndsAt = 0;
 
   constructor(scheduler: Pick<Scheduler, 'after' | 'now'>) {
     this.#scheduler = scheduler;
@@ -78,12 +80,28 @@ export class Wire {
     this.#takeTurn();
   }
 
+  /** Applies a higher rate to the packet that has begun. At a rate of 0, nothing goes through until the next change. */
+  paceChanged(): void {
+    const [message] = this.#flows[0]?.messages ?? [];
+    if (message === undefined) return;
+    const tookMs = this.#msFor(Math.min(message.bytesLeft, this.packetBytes));
+    if (Number.isFinite(tookMs) && this.#scheduler.now + tookMs >= this.#turnEndsAt) return;
+    this.#cancelTurn();
+    this.#takeTurn();
+  }
+
+  #msFor(bytes: number): number {
+    return this.pace === null ? 0 : Math.ceil((1_000 * bytes) / this.pace.bytesPerSecond);
+  }
+
   #takeTurn(): void {
     const [flow] = this.#flows;
     const message = flow?.messages[0];
     if (flow === undefined || message === undefined) return;
     const bytes = Math.min(message.bytesLeft, this.packetBytes);
-    const tookMs = this.pace === null ? 0 : Math.ceil((1_000 * bytes) / this.pace.bytesPerSecond);
+    const tookMs = this.#msFor(bytes);
+    this.#turnEndsAt = this.#scheduler.now + tookMs;
+    if (!Number.isFinite(tookMs)) return;
     this.#cancelTurn = this.#scheduler.after(tookMs, () => {
       message.bytesLeft -= bytes;
       if (message.bytesLeft === 0) flow.messages.shift();

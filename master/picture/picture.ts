@@ -1,7 +1,11 @@
+import { TimelineObserver } from '../../src/lab/sim/timeline/observer.js';
 import type { ClusterOptions } from '../cluster/cluster.js';
 import { Drawing, type PictureFormat } from './drawing.js';
 import { checkPictureFile, writePictureFile } from './picture-file.js';
 import type { LineRange } from './recording.js';
+import { drawTimeline, type SimulationRun } from './timeline.js';
+
+type CheckerFor = NonNullable<ClusterOptions['checkerFor']>;
 
 export interface PictureRequest {
   readonly path: string;
@@ -13,6 +17,10 @@ export interface PictureRequest {
 /** A drawing that is saved to the file that the user named. */
 export class Picture extends Drawing {
   readonly #path: string;
+  readonly #format: PictureFormat;
+  readonly #title: string;
+  /** The script's first simulation with a violation, or else its last; null if it has run none. */
+  #simulation: SimulationRun | null = null;
 
   /**
    * `script` is the path of the script, if it has one, and `options` are the words of its `options` lines. Throws
@@ -25,12 +33,36 @@ export class Picture extends Drawing {
     options: readonly string[] = [],
   ) {
     checkPictureFile(path, script);
-    super(format, { title: script === null ? 'barista master' : `barista master ${script}`, options, range, cluster });
+    const title = script === null ? 'barista master' : `barista master ${script}`;
+    super(format, { title, options, range, cluster });
     this.#path = path;
+    this.#format = format;
+    this.#title = title;
   }
 
-  /** Writes the picture of what has run so far. */
+  /** Wraps the checker of the script's simulations, so that their timelines are recorded. */
+  tracing(checkerFor: CheckerFor): CheckerFor {
+    return async (first) => {
+      const check = await checkerFor(first);
+      return (plan, ports) => {
+        const observer = new TimelineObserver(plan);
+        const verdict = check(plan, { ...ports, timeline: observer });
+        const hasJudged = Object.values(verdict.operations).some((count) => count > 0);
+        if ((this.#simulation?.violations.length ?? 0) === 0)
+          this.#simulation = {
+            title: this.#title,
+            timeline: observer.timeline,
+            violations: verdict.violations,
+            hasJudged,
+          };
+        return verdict;
+      };
+    };
+  }
+
+  /** Writes the picture of what has run so far: the timeline of a simulation, or else the diagram of the commands. */
   save(): void {
-    writePictureFile(this.#path, this.render());
+    const simulation = this.#simulation;
+    writePictureFile(this.#path, simulation === null ? this.render() : drawTimeline(simulation, this.#format));
   }
 }

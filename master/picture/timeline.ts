@@ -101,7 +101,7 @@ class TimelineDrawing {
       if (i > 0 && i % LANES_PER_AXIS === 0) this.#axis();
       this.#lane(lane, height);
     }
-    this.#failures();
+    this.#clients();
     this.#agreement(top);
     this.#violations(top);
     this.#axis();
@@ -136,7 +136,7 @@ class TimelineDrawing {
 
   #legend(): void {
     const entries: readonly (readonly [(x: number, y: number) => string, string])[] = [
-      [(x, y) => box('apart', x, y - 6, 16, 12), 'cut off from most replicas, but running'],
+      [(x, y) => box('apart', x, y - 6, 16, 12), 'a replica cut off from most others, or clients with cut links'],
       [(x, y) => box('off', x, y - 6, 16, 12), 'down or paused'],
       [(x, y) => path('conflict line dashed', `M${x} ${y}h16`), 'has a slow or cut link, but is not cut off'],
       [
@@ -267,11 +267,24 @@ class TimelineDrawing {
     return [...new Set(Array.from(tally.keys(), (period) => pixels * Math.round(xOf(period) / pixels)))];
   }
 
-  #failures(): void {
-    const { failures } = this.#timeline;
+  /** A client whose own links are cut may reach no replica, however available they are. Its failures have a row of their own. */
+  #clients(): void {
+    const { failures, cutFailures, clientCuts } = this.#timeline;
+    this.#failures('clients', failures);
+    if (clientCuts.length === 0) return;
+    const labels = clientCuts.map((cut) => {
+      const [names, count] = [nameSide(cut.clients, 'clients'), `${cut.clients.length}`];
+      return this.#band('apart', cut, this.#y, 2 * ROW - 10, [`cut links of ${names}`, names, count]);
+    });
+    this.#parts.push(...labels);
+    this.#y += ROW - 4;
+    this.#failures('cut clients', cutFailures);
+  }
+
+  #failures(name: string, failures: Tally): void {
     const y = this.#y + 9;
     this.#parts.push(
-      text(MARGIN, y + 4, 'note', 'clients'),
+      text(MARGIN, y + 4, 'note', name),
       path('rule', `M${LEFT} ${y}H${RIGHT}`),
       ...this.#marks(failures, MARK_PIXELS).map((x) => failure(x, y)),
       text(RIGHT + 10, y + 4, 'note', `failed ${formatCount(sumOf(failures))}`),

@@ -77,9 +77,10 @@ export async function runMaster(request: MasterRequest): Promise<void> {
     const picture = await openPicture(request, settings.cluster, options);
     const record = await openRecord(request, settings.cluster, printError);
     const { tap, newRunner } = record?.around(picture ?? UNOBSERVED) ?? picture ?? UNOBSERVED;
+    const checker = record?.checkerFor ?? checkerFor;
     opening = openCluster(
       settings.world,
-      { ...settings.cluster, checkerFor: record?.checkerFor ?? checkerFor },
+      { ...settings.cluster, checkerFor: picture?.tracing(checker) ?? checker },
       {
         report: (error) => printError(describeFailure('barista: ', error)),
         warn: (message) => printError(`barista: ${message}\n`),

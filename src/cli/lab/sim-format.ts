@@ -1,4 +1,5 @@
 import { formatCount } from '../../base/printable.js';
+import { divideFaults } from '../../lab/sim/fault-counts.js';
 import type { Counts, Verdict } from '../../lab/sim/verdict.js';
 
 const HOUR_MS = 3_600_000;
@@ -10,17 +11,21 @@ const YEAR_MS = 365 * 24 * HOUR_MS;
  * is the total CPU time; null if unknown.
  */
 export function formatSummary(
-  { virtualMs, operations, faults, checked, excused, excuses, reached }: Totals,
+  { virtualMs, operations, faults: counts, checked, excused, excuses, reached }: Totals,
   realMs: number,
   checkMs: number,
   processorMs: number | null,
 ): readonly string[] {
   const done = sum(operations);
+  const { faults, messages } = divideFaults(counts);
   const perCore = processorMs === null ? '' : `, ${formatCount((done / processorMs) * MINUTE_MS)} a minute of one core`;
   return [
     `time ${formatDuration(virtualMs)} in ${formatDuration(realMs)}, ${formatCount(virtualMs / realMs)} times real time; checks took ${formatDuration(checkMs)}`,
     `operations ${formatCount(done)}, ${formatCount((done / realMs) * MINUTE_MS)} a minute${perCore}: ${formatCounts(operations)}`,
     `faults ${formatCount(sum(faults))}: ${formatCounts(mostFirst(faults))}`,
+    ...(sum(messages) === 0
+      ? []
+      : [`messages ${formatCount(sum(messages))} disturbed: ${formatCounts(mostFirst(messages))}`]),
     `checked ${formatCounts(checked, excused)}`,
     ...(sum(excuses) === 0 ? [] : [`excused ${formatCount(sum(excuses))}: ${formatCounts(mostFirst(excuses))}`]),
     ...(reached === undefined ? [] : [`reached ${formatCounts(mostFirst(reached))}`]),

@@ -61,7 +61,7 @@ describe('the timeline', () => {
     const { timeline } = traced(story());
     expect(summarize(timeline)).toEqual([
       'partitions 1, the longest 30 s from 0:10: a b | van',
-      'served 87.5 % of 8 requests during partitions (1 refused, 0 failed), 100 % of 1 requests otherwise (0 refused, 0 failed)',
+      'served 87.5 % of 8 requests while replicas were partitioned (1 refused, 0 failed), 100 % of 1 requests otherwise (0 refused, 0 failed)',
       'largest lag 7 writes, which a lacked at 0:17',
       expect.stringMatching(/^agreed 0 ms after faults and requests ended at 1:00; catching up .* s$/),
     ]);
@@ -71,6 +71,31 @@ describe('the timeline', () => {
     expect(a.bands).toContainEqual({ kind: 'impaired', from: 2_000, to: 3_000, with: [] });
     expect([...a.refusals.values()]).toEqual([1]);
     expect(a.lag.at(-1)).toEqual([expect.toSatisfy((at) => at > 40_000 && at <= timeline.partitions[0].caughtUpAt), 0]);
+  });
+
+  it('counts and draws apart the requests of a client that is cut off from healthy replicas', () => {
+    const run = traced(
+      readPlan([
+        'simulate durationMs 60000 replica a replica b client ana none tries ana 1 client ben none tries ben 1',
+        ...['a', 'b'].flatMap((it) => [`at 10000 cut ana ${it}`, `at 10000 cut ${it} ana`]),
+        'at 11000 put ana k 1',
+        'at 11000 put ben k 2',
+        ...['a', 'b'].flatMap((it) => [`at 40000 mend ana ${it}`, `at 40000 mend ${it} ana`]),
+        'at 50000 get ana k',
+      ]),
+    );
+    expect(summarize(run.timeline).slice(0, 2)).toEqual([
+      'partitions none between replicas',
+      "served 0 % of 1 requests while the client's own links were cut (0 refused, 1 failed), 100 % of 2 requests otherwise (0 refused, 0 failed)",
+    ]);
+    expect(drawTimeline(run, 'svg')).toContain('cut links of ana, 0:10 to 0:40');
+  });
+
+  it('does not say "otherwise" if nothing was cut', () => {
+    const { timeline } = traced(
+      readPlan(['simulate durationMs 9000 replica a client ana none', 'at 1000 put ana k 1']),
+    );
+    expect(summarize(timeline)[1]).toBe('served 100 % of 1 requests (0 refused, 0 failed)');
   });
 
   it.each([{ seed: 2 }, { seed: 3, devices: 1 }, { seed: 4, group: 'raft' }])(

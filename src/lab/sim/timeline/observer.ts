@@ -7,7 +7,7 @@ import { replicasOf } from '../plan-names.js';
 import type { SimMachine } from '../sim-machine.js';
 import type { Wire } from '../wire.js';
 import type { World } from '../world.js';
-import { type Band, type Partition, PERIODS, type Requests, type Timeline } from './timeline.js';
+import { type Band, type ClientCut, type Partition, PERIODS, type Requests, type Timeline } from './timeline.js';
 
 /** While the replicas catch up after a partition or the last fault, they are looked at this often, in milliseconds. */
 const CATCHING_UP_MS = 100;
@@ -42,11 +42,16 @@ export class TimelineObserver {
   #isPartitioned = false;
   /** The writes that existed when the last partition ended; null once every replica has them. */
   #awaited: VersionVector | null = null;
-  readonly #requests: Record<'during' | 'outside', Mutable<Requests>> = {
+  readonly #requests: Record<'ofCutClients' | 'during' | 'outside', Mutable<Requests>> = {
+    ofCutClients: { served: 0, refused: 0, failed: 0 },
     during: { served: 0, refused: 0, failed: 0 },
     outside: { served: 0, refused: 0, failed: 0 },
   };
   readonly #failures = new Map<number, number>();
+  readonly #cutFailures = new Map<number, number>();
+  readonly #clientCuts: Mutable<ClientCut>[] = [];
+  /** The clients that had a cut link at the last look. */
+  #cutClients: readonly string[] = [];
   #lastRequest = '';
   #equalSince: number | null = null;
   #agreedAt: number | null = null;
@@ -107,8 +112,10 @@ export class TimelineObserver {
       periodMs: this.#periodMs,
       lanes: Array.from(this.#lanes.values(), ({ seen: _, isInBand: __, ...lane }) => lane),
       partitions: this.#partitions,
+      clientCuts: this.#clientCuts,
       ...this.#requests,
       failures: this.#failures,
+      cutFailures: this.#cutFailures,
       agreedAt: this.#agreedAt,
     };
   }
@@ -119,18 +126,38 @@ export class TimelineObserver {
     if (name === this.#lastRequest || begin > this.#plan.durationMs) return;
     this.#lastRequest = name;
 
-    const partition = this.#partitions.findLast(({ from }) => from <= begin);
-    const isOpen = this.#isPartitioned && partition === this.#partitions.at(-1);
-    const requests = this.#requests[partition !== undefined && (isOpen || begin < partition.to) ? 'during' : 'outside'];
+    const cause = this.#causeOf(client, begin);
     const lane = this.#lanes.get(replica ?? '');
     const kind =
       outcome === 'missing' ? 'refused' : outcome === 'failed' || outcome === 'unknown' ? 'failed' : 'served';
-    requests[kind] += 1;
-    const tally = { failed: this.#failures, refused: lane?.refusals, served: type === 'write' ? lane?.writes : null }[
-      kind
-    ];
+    this.#requests[cause][kind] += 1;
+    const failed = cause === 'ofCutClients' ? this.#cutFailures : this.#failures;
+    const tally = { failed, refused: lane?.refusals, served: type === 'write' ? lane?.writes : null }[kind];
     const period = Math.floor((end ?? begin) / this.#periodMs);
     tally?.set(period, (tally.get(period) ?? 0) + 1);
+  }
+
+  /** Classifies a request that ends now. */
+  #causeOf(client: string, begin: number): 'ofCutClients' | 'during' | 'outside' {
+    const lastCut = this.#clientCuts.findLast(({ clients }) => clients.includes(client));
+    if (this.#cutClients.includes(client) || begin < (lastCut?.to ?? 0)) return 'ofCutClients';
+    const partition = this.#partitions.findLast(({ from }) => from <= begin);
+    const isOpen = this.#isPartitioned && partition === this.#partitions.at(-1);
+    return partition !== undefined && (isOpen || begin < partition.to) ? 'during' : 'outside';
+  }
+
+  #followClients(world: World): void {
+    const { now } = world.scheduler;
+    const machines = [...world.machines.values()];
+    const cut = [...world.clients].filter(([, client]) =>
+      machines.some((machine) => wiresOf(world, client, machine).some(({ isCut }) => isCut)),
+    );
+    const clients = cut.map(([id]) => id);
+    const open = this.#cutClients.length === 0 ? undefined : this.#clientCuts.at(-1);
+    if (open !== undefined) open.to = now;
+    if (clients.length > 0 && String(clients) !== String(this.#cutClients))
+      this.#clientCuts.push({ from: now, to: now, clients });
+    this.#cutClients = clients;
   }
 
   #lookAfter(ms: number): void {
@@ -159,6 +186,7 @@ export class TimelineObserver {
       if (lag !== (lane.lag.at(-1)?.[1] ?? 0)) lane.lag.push([now, lag]);
     }
     this.#followPartition(world, sides, all);
+    this.#followClients(world);
     this.#lookedAt = now;
 
     const { durationMs } = this.#plan;
@@ -248,7 +276,7 @@ function sidesOf(world: World): string[][] {
   return sides.sort((a, b) => b.length - a.length);
 }
 
-function wiresOf({ network }: World, a: SimMachine, b: SimMachine): readonly Wire[] {
+function wiresOf({ network }: World, a: Pick<SimMachine, 'host'>, b: SimMachine): readonly Wire[] {
   return [network.wire(a.host, b.host), network.wire(b.host, a.host)];
 }
 

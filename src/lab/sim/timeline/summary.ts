@@ -18,12 +18,12 @@ export function clockTime(ms: number): string {
   return `${hours === 0 ? minutes : `${hours}:${two(minutes)}`}:${two(seconds % 60)}`;
 }
 
-export function nameSide(ids: readonly string[]): string {
-  return ids.length > NAMED_MAX ? `${ids.length} replicas` : ids.join(' ');
+export function nameSide(ids: readonly string[], what = 'replicas'): string {
+  return ids.length > NAMED_MAX ? `${ids.length} ${what}` : ids.join(' ');
 }
 
 export function nameSides({ sides, hasChanged }: Partition): string {
-  const named = sides.length > NAMED_MAX ? `${sides.length} sides` : sides.map(nameSide).join(' | ');
+  const named = sides.length > NAMED_MAX ? `${sides.length} sides` : sides.map((side) => nameSide(side)).join(' | ');
   return hasChanged ? `changing sides, mostly ${named}` : named;
 }
 
@@ -32,24 +32,26 @@ export function peakOf({ lag }: Lane): readonly [at: number, writes: number] {
   return lag.reduce((peak, next) => (next[1] > peak[1] ? next : peak), [0, 0]);
 }
 
-function partitionsOf({ partitions }: Timeline): string {
+function partitionsOf({ partitions, clientCuts }: Timeline): string {
   const lengthOf = ({ from, to }: Partition): number => to - from;
   const [longest] = partitions.toSorted((a, b) => lengthOf(b) - lengthOf(a));
-  if (longest === undefined) return 'partitions none';
+  if (longest === undefined) return clientCuts.length === 0 ? 'partitions none' : 'partitions none between replicas';
   return `partitions ${formatCount(partitions.length)}, the longest ${duration(lengthOf(longest))} from ${clockTime(longest.from)}: ${nameSides(longest)}`;
 }
 
-function servedIn({ during, outside }: Timeline): string {
+function servedIn({ ofCutClients, during, outside }: Timeline): string {
   const totalOf = ({ served, refused, failed }: Requests): number => served + refused + failed;
   // Rounded down, so that 100 % means all.
   const share = (it: Requests): string =>
     `${Math.floor((1_000 * it.served) / totalOf(it)) / 10} % of ${formatCount(totalOf(it))} requests`;
   const unserved = ({ refused, failed }: Requests): string =>
     `${formatCount(refused)} refused, ${formatCount(failed)} failed`;
-  const parts = [
-    ...(totalOf(during) === 0 ? [] : [`${share(during)} during partitions (${unserved(during)})`]),
-    ...(totalOf(outside) === 0 ? [] : [`${share(outside)} otherwise (${unserved(outside)})`]),
-  ];
+  const kinds = [
+    [during, ' while replicas were partitioned'],
+    [ofCutClients, " while the client's own links were cut"],
+    [outside, totalOf(during) + totalOf(ofCutClients) === 0 ? '' : ' otherwise'],
+  ] as const;
+  const parts = kinds.flatMap(([it, when]) => (totalOf(it) === 0 ? [] : `${share(it)}${when} (${unserved(it)})`));
   return `served ${parts.join(', ') || 'no requests'}`;
 }
 

@@ -46,6 +46,11 @@ export interface Partition extends Span {
   readonly caughtUpAt: number | null;
 }
 
+/** A time during which some clients had a cut link to a replica. */
+export interface ClientCut extends Span {
+  readonly clients: readonly string[];
+}
+
 export interface Requests {
   readonly served: number;
   readonly refused: number;
@@ -59,10 +64,14 @@ export interface Timeline {
   readonly periodMs: number;
   readonly lanes: readonly Lane[];
   readonly partitions: readonly Partition[];
-  /** The requests of the key-value store that began during a partition, and the others. */
+  readonly clientCuts: readonly ClientCut[];
+  /** The requests of the key-value store: those whose own client had a cut link, those that began during a partition, and the rest. */
+  readonly ofCutClients: Requests;
   readonly during: Requests;
   readonly outside: Requests;
+  /** The failed requests, without and with a cut link of their client. */
   readonly failures: Tally;
+  readonly cutFailures: Tally;
   /** The time from which all replicas agreed, after the faults; null if they never did. */
   readonly agreedAt: number | null;
 }

@@ -260,3 +260,28 @@ test('the time of the last sync stands still while a device is behind, and survi
   await visit(world, again, 100);
   expect(again.status.syncedAt).toBe(syncedAt);
 });
+
+test('a device does not download the values that it has put, unless they have changed', async () => {
+  const world = new World();
+  const [a] = await world.cluster('a');
+  const device = await world.device([a]);
+  await device.sync();
+  await device.offline();
+  const all = device.collection('');
+  for (let i = 0; i < 500; i++) await all.put(keyOf('sale/', i), `mine ${i}`.padEnd(500), i % 2 ? { ttlMs: DAY } : {});
+  await all.putIfAbsent('taken', 'mine');
+  await world.pass(1_000);
+  a.put('taken', 'theirs');
+  a.put('sale/00007', 'later');
+  const received = [];
+  device.net.drops = ({ changes = [] }) => void received.push(...changes);
+  await device.sync();
+  expect(await device.values('sale/')).toEqual(valuesOf(a, 'sale/'));
+  expect(await all.getMany(['taken', 'sale/00007'])).toEqual(
+    new Map([
+      ['taken', 'theirs'],
+      ['sale/00007', 'later'],
+    ]),
+  );
+  expect(JSON.stringify(received)).not.toContain('mine');
+});

@@ -172,6 +172,11 @@ export class DeviceCore {
     return this.#isLeader;
   }
 
+  /** The last write that the connected server has accepted or refused, whether or not a state includes it; 0 if unknown. */
+  get answered(): number {
+    return this.#link.isWelcomed ? (this.#session?.pusher.answered ?? 0) : 0;
+  }
+
   get isPaused(): boolean {
     return this.#link.isPaused;
   }

@@ -183,7 +183,16 @@ export class Download {
   }
 
   /** Adds a page. */
-  *take({ changes, differing = [], unchanged, lost = [], total, walked, filled = [], end }: StatePage): Task<Taken> {
+  *take({
+    changes,
+    differing = [],
+    unchanged,
+    lost = [],
+    total,
+    walked,
+    filled = [],
+    end,
+  }: StatePage<Change>): Task<Taken> {
     if (total !== undefined) this.#total = this.#keysBefore + total;
     Object.assign(this.#connection.walked, walked);
     const ranges = this.#ranges;

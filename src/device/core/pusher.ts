@@ -56,6 +56,8 @@ export class Pusher {
   /** Why the server delays the outbox; null if it does not. */
   error: BaristaError | null = null;
   hasPushed = false;
+  /** The server has accepted or refused the writes up to this number. No state may show that yet. */
+  answered = 0;
   readonly #context: SyncContext;
   readonly #session: PushingSession;
   #window: SendWindow | null = null;
@@ -78,6 +80,7 @@ export class Pusher {
   /** Sends the writes after the server's mark. */
   start(mark: Mark): void {
     if (this.#sent.length > 0) return;
+    this.answered = mark.number;
     this.#next = mark;
     this.send();
   }
@@ -212,6 +215,7 @@ export class Pusher {
     if (doubtOfCopy(store, mark, 0) !== null) context.sentUpTo = push.sentBefore;
     if (yield* this.#session.renewIfInDoubt(mark)) return;
     this.#sent.shift();
+    this.answered = mark.number;
     const stopped = this.#stopped;
     if (stopped === null) return this.#accepted();
     if (this.#sent.length > 0) return;

@@ -3,6 +3,7 @@ import { type Task, until } from '../../base/task.js';
 import type { Cancel } from '../../base/time.js';
 import { DEVICE_PROTOCOL, PIECES_MAX } from '../protocol/limits.js';
 import type { Mark, MarkReport, StateEnd, StatePage, Welcome, Writer } from '../protocol/messages.js';
+import { withoutEchoes } from './echoes.js';
 import { lastWriterIn, olderError } from './editions.js';
 import { type Doubt, doubtOfCopy, expiredAt, renewed } from './identity.js';
 import type { Received, Session } from './link.js';
@@ -248,7 +249,9 @@ export class SyncSession implements Session, PushingSession {
     this.#pages.shift();
     if (welcome === null) return;
     this.isCaughtUp = false;
-    const taken = yield* download.take(page);
+    const whole = withoutEchoes(page, store.outbox);
+    if (whole === null) return link.restart();
+    const taken = yield* download.take(whole);
     if (this.hasEnded) return;
     // Only a hello can ask for a comparison.
     if (taken === 'differs') return link.restart();

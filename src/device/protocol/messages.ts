@@ -12,6 +12,9 @@ export type Entry = readonly [key: string, value: Data, time: number, expiresAt?
 /** A new entry, or the key alone if it is absent. */
 export type Change = Entry | readonly [key: string];
 
+/** An entry whose value is the last one that the device's write `number` has put under the key. */
+export type Echo = readonly [key: string, number: number, time: number, expiresAt?: number];
+
 export type WireOperation =
   | { readonly kind: 'put' | 'putIfAbsent'; readonly value: Data; readonly ttlMs?: number }
   | { readonly kind: 'delete' }
@@ -182,7 +185,7 @@ export interface SyncRequest {
   readonly wrote?: readonly string[];
   /** The server reports those that were dismissed in `retracted`. */
   readonly losses?: readonly ListedLoss[];
-  /** Set if the device takes many small pages, and their `walked`. A device of an earlier release omits it. */
+  /** Set if the device takes many small pages, their `walked`, and echoes. A device of an earlier release omits it. */
   readonly resumes?: true;
   /** Asks the server to continue the changes from `cursor` here. */
   readonly walked?: Walked;
@@ -259,9 +262,9 @@ export interface Welcome extends MarkReport {
 }
 
 /** A page of a state. The device shows nothing of it before `end`. */
-export interface StatePage {
+export interface StatePage<Item = Change | Echo> {
   readonly type: 'state';
-  readonly changes: readonly Change[];
+  readonly changes: readonly Item[];
   /** The positions of the ranges that differ. The device drops their keys. */
   readonly differing?: readonly number[];
   /** The digest of the kept entries without expiry that no page has named so far. */

@@ -65,6 +65,8 @@ export interface FeedRequest {
   readonly includesHidden?: boolean;
   /** The reserved prefixes whose keys are reported like ordinary ones. */
   readonly revealed?: readonly string[];
+  /** True if the follower has this value already, so that it takes no room on a page. */
+  readonly hasValue?: (key: string, value: Uint8Array) => boolean;
   /** Called when `next` may have a page again. */
   readonly onChange: () => void;
 }
@@ -387,7 +389,8 @@ export class Feed {
 
   #report(key: string, found: FoundValue | null): void {
     this.#page.changes.push({ key, found });
-    this.#page.room -= CHANGE_BYTES + key.length + (found?.value.length ?? 0);
+    const isSent = found !== null && this.request.hasValue?.(key, found.value) !== true;
+    this.#page.room -= CHANGE_BYTES + key.length + (isSent ? found.value.length : 0);
   }
 }
 

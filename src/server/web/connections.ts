@@ -136,7 +136,7 @@ export class Connection implements TableEntry {
   /** Records the bytes of the incomplete incoming message, and of the unsent messages. */
   holds(incoming: number, unsent: number): void {
     if (unsent > UNSENT_BYTES_MAX) return this.evict();
-    this.#table?.holds(this, incoming + unsent + this.#helloLength + this.#device.pushLength);
+    this.#table?.holds(this, incoming + unsent + this.#helloLength + this.#device.heldLength);
   }
 
   fail(error: BaristaError): void {

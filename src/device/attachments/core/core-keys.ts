@@ -30,6 +30,8 @@ export class CoreKeys implements Keys {
   #ofProblems: string[] = [];
   readonly #hashIn: HashIn;
   #isStuck = false;
+  /** The server has the writes up to this number, and a long download delays the state that shows it. */
+  #answered = 0;
 
   constructor(core: DeviceCore, servers: readonly string[], hashIn: HashIn = referencedHash) {
     this.#hashIn = hashIn;
@@ -39,7 +41,7 @@ export class CoreKeys implements Keys {
     this.#indexWrites();
     core.problems.listeners.add(({ parts }) => this.#ofProblems.push(...parts.map(([key]) => key)));
     core.subscribe((event) => {
-      const { error, caughtUp } = core.linkState;
+      const { error, caughtUp, download } = core.linkState;
       this.#isStuck = !caughtUp && (this.#isStuck || error?.code === 'ERR_STORAGE');
       if (event.kind === 'data') {
         const written = this.#indexWrites();
@@ -47,6 +49,7 @@ export class CoreKeys implements Keys {
         for (const [key, hash] of written) this.#emit({ kind: 'written', key, hash });
         this.#emit({ kind: 'changed', keys: event.keys && [...event.keys, ...keys, ...written.map(([key]) => key)] });
       }
+      this.#noteAnswered(download ? core.answered : 0);
       this.#emit({ kind: event.kind === 'closed' ? 'closed' : 'link' });
     });
   }
@@ -78,7 +81,7 @@ export class CoreKeys implements Keys {
     const firstPending = this.#core.pendingOn(key)?.[0]?.number ?? Number.POSITIVE_INFINITY;
     const isWritten = Number.isFinite(last);
     return {
-      isPending: isWritten && last >= firstPending,
+      isPending: isWritten && last >= firstPending && last > this.#answered,
       problem: kinds.find((kind) => kind !== 'lost') ?? kinds[0] ?? null,
       isChanging: Number.isFinite(firstPending),
       isWritten,
@@ -102,6 +105,15 @@ export class CoreKeys implements Keys {
 
   subscribe(listener: (event: KeysEvent) => void): void {
     this.#listeners.push(listener);
+  }
+
+  #noteAnswered(number: number): void {
+    const { outbox, meta } = this.#core;
+    const from = Math.max(this.#answered, meta.mark);
+    this.#answered = number;
+    if (number <= from) return;
+    const keys = outbox.after(from, number - from).flatMap(({ parts }) => parts.map(([key]) => key));
+    this.#emit({ kind: 'changed', keys });
   }
 
   /** Returns the references of the new writes. */

@@ -2,7 +2,7 @@ import type { Task } from '../../../base/task.js';
 
 /** What a device knows about the writes of one reference. */
 export interface Reference {
-  /** A write of it is in the outbox, and no state of a server includes it yet. */
+  /** A write of it is in the outbox, and the server may not have it yet. */
   readonly isPending: boolean;
   /** Any write on the key is pending. A server may still refuse it. */
   readonly isChanging: boolean;

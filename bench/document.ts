@@ -77,6 +77,13 @@ function linkShare({ rows }: Result): string {
   return `${Math.round(100 * Number(row.barista))}%`;
 }
 
+/** The README's cost of a trickle. */
+function trickleCost({ rows }: Result): string {
+  const row = rows.find(({ measure }) => measure === 'replica behind NAT');
+  if (row === undefined) throw new Error('there is no result for a replica behind NAT');
+  return `${row.slowMb} MB`;
+}
+
 /** The cores for the 100,000 rows a second of the scaling estimate. */
 function hubCores({ rows }: Result): string {
   const cores = (cost = ''): string => `${(Number(cost.replace(/\D/g, '')) / 10).toFixed(0)} cores`;
@@ -103,3 +110,4 @@ rewrite('docs/start/scaling.md', '<!-- cores (hub-mix) -->\\n', hubCores);
 rewrite('docs/PERFORMANCE.md', '<!-- headlines -->\\n', headlines);
 rewrite('README.md', '<!-- share (links) -->', linkShare);
 rewrite('README.md', '<!-- throughput -->', throughput);
+rewrite('README.md', '<!-- trickle (traffic) -->', trickleCost);

@@ -19,6 +19,11 @@ export interface Row {
   /** For a sync: the time until its first write is readable, and how often its data has crossed the link. */
   readonly first?: string;
   readonly crossings?: string;
+  /** For a metered link: its traffic in a month while idle, at two rates of puts, and for each sale of a backlog. */
+  readonly idleMb?: string;
+  readonly slowMb?: string;
+  readonly busyMb?: string;
+  readonly saleBytes?: string;
 }
 
 const HEADINGS: Required<Row> = {
@@ -32,10 +37,14 @@ const HEADINGS: Required<Row> = {
   disk: 'Disk',
   first: 'First write',
   crossings: 'Crossings',
+  idleMb: 'Idle, MB a month',
+  slowMb: 'A put a minute',
+  busyMb: 'A put in 10 s',
+  saleBytes: 'Backlog, bytes a sale',
 };
 
 /** The headings and the cells of a table, without the columns that no row has. */
-export function cellsOf(rows: readonly Row[]): readonly (readonly string[])[] {
+export function cellsOf(rows: readonly Partial<Row>[]): readonly (readonly string[])[] {
   const columns = (Object.keys(HEADINGS) as (keyof Row)[]).filter((it) => rows.some((row) => row[it] !== undefined));
   return [HEADINGS, ...rows].map((row) => columns.map((column) => row[column] ?? ''));
 }
@@ -105,7 +114,7 @@ export async function seconds(work: () => Promise<void>): Promise<number> {
   return Number(process.hrtime.bigint() - start) / 1e9;
 }
 
-export function printRows(rows: readonly Row[]): void {
+export function printRows(rows: readonly Partial<Row>[]): void {
   const all = cellsOf(rows);
   const width = (column: number): number => Math.max(...all.map((row) => row[column]?.length ?? 0));
   for (const row of all) {
@@ -114,10 +123,10 @@ export function printRows(rows: readonly Row[]): void {
   }
 }
 
-const quickRows: Row[] = [];
+const quickRows: Partial<Row>[] = [];
 
 /** Prints the rows and saves them. Those of a quick run are saved together, by `saveQuick`. */
-export function report(name: string, rows: readonly Row[]): void {
+export function report(name: string, rows: readonly Partial<Row>[]): void {
   printRows(rows);
   if (IS_QUICK) quickRows.push(...rows.map((row) => ({ ...row, measure: `${name}: ${row.measure}` })));
   else if (SELECTED === undefined) save(name, rows);
@@ -128,7 +137,7 @@ export function saveQuick(): void {
 }
 
 /** Saves the rows with the date and the machine in bench/results/. */
-function save(name: string, rows: readonly Row[]): void {
+function save(name: string, rows: readonly Partial<Row>[]): void {
   const load = LOAD > IDLE_LOAD_MAX ? `, shared with other work (load average ${LOAD.toFixed(1)})` : '';
   const machine = `${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, ${type()} ${release()}, Node ${process.version}${load}`;
   const folder = fileURLToPath(new URL('../../bench/results/', import.meta.url));

@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { IS_QUICK } from './quick.js';
@@ -14,6 +14,7 @@ const INSTALL_PACKAGES = 'npm ci --prefix bench/peers';
 const INSTALL_SERVERS: Readonly<Record<string, string>> = {
   chromium: 'apt-get install chromium',
   etcd: 'apt-get install etcd-server, or conda install -c conda-forge etcd',
+  mosquitto: 'apt-get install mosquitto mosquitto-clients',
   'redis-server': 'apt-get install redis-server, or conda install -c conda-forge redis-server',
 };
 
@@ -26,6 +27,7 @@ const NEEDS: Needs = {
   network: ['redis-server', 'etcd', 'etcd3'],
   catchup: ['pouchdb-adapter-leveldb', 'yjs', 'loro-crdt', '@automerge/automerge'],
   links: ['pouchdb-adapter-leveldb', 'pouchdb-adapter-http'],
+  traffic: ['mosquitto', 'pouchdb-adapter-leveldb', 'pouchdb-adapter-http'],
   growth: ['yjs', 'loro-crdt', '@automerge/automerge'],
   opening: ['better-sqlite3'],
   group: ['etcd'],
@@ -54,12 +56,8 @@ export function hasPackage(name: string): boolean {
 }
 
 export function hasServer(command: string): boolean {
-  try {
-    execFileSync(command, ['--version'], { stdio: 'ignore' });
-    return true;
-  } catch {
-    return false;
-  }
+  // Not every server knows this option, or exits with 0 for it.
+  return spawnSync(command, ['--version'], { stdio: 'ignore' }).error === undefined;
 }
 
 /** The row text for a peer that is not installed. */

@@ -29,7 +29,7 @@ const BENCHES = [
 ];
 
 /** Run only when named, because they take many minutes and gigabytes, or measure nothing. */
-const BY_NAME = ['idle', 'limited', 'links', 'one-key', 'sustained', 'document'];
+const BY_NAME = ['limited', 'links', 'one-key', 'sustained', 'traffic', 'document'];
 
 /** The major version of Node.js on which the figures of the manual are measured. */
 const PUBLISHED_NODE = 24;

@@ -31,6 +31,8 @@ export interface ReplicaFacts {
    */
   readonly clockAheadMs: number | 'unset' | null;
   readonly devices: number | null;
+  /** The bytes that each peer, or with null the hub, has cost since the replica started. */
+  readonly traffic: readonly (readonly [peer: string | null, sentBytes: number, receivedBytes: number])[];
   readonly notices: readonly string[];
 }
 

@@ -154,6 +154,7 @@ export class ServerConnection implements Replier, TableEntry {
         socket.destroy();
       },
     });
+    if (principal.kind === 'replica') this.#countFor(principal.id as ReplicaId);
     socket.on('data', (chunk: Buffer) => {
       this.#countTraffic?.();
       if (this.#ended) return;
@@ -206,10 +207,14 @@ export class ServerConnection implements Replier, TableEntry {
   }
 
   calledBy(from: Origin): void {
-    const { principal } = this;
-    const peer = replicaIdOf(from);
-    if (principal.kind === 'anybody' || (principal.kind === 'replica' && principal.id === peer))
-      this.#countTraffic ??= this.#settings.meterOf?.(peer)?.watch(this.#socket);
+    // Only without TLS does the caller's word count. A certificate may have named the peer before it was linked.
+    if (this.#countTraffic !== undefined) return;
+    if (this.principal.kind === 'anybody') this.#countFor(replicaIdOf(from));
+    else if (this.principal.kind === 'replica') this.#countFor(this.principal.id as ReplicaId);
+  }
+
+  #countFor(peer: ReplicaId): void {
+    this.#countTraffic = this.#settings.meterOf?.(peer)?.watch(this.#socket);
   }
 
   reportBug(message: string, thrown: unknown): void {

@@ -3,6 +3,7 @@ export type { Address } from '../base/address.js';
 export type { Origin, ReplicaId } from '../base/ids.js';
 export type { Log, LogFields } from '../base/log.js';
 export type { Grants } from '../base/principal.js';
+export type { Traffic } from '../base/traffic.js';
 export * from '../client/bundle/exports.js';
 export type * from '../client/query/api.js';
 export type * from '../client/query/local-session.js';

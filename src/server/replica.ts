@@ -1,9 +1,10 @@
 import { isWebAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
-import type { Origin } from '../base/ids.js';
+import type { Origin, ReplicaId } from '../base/ids.js';
 import type { Done } from '../base/outcome.js';
 import { succeed } from '../base/outcome.js';
+import type { Traffic } from '../base/traffic.js';
 import type { RunningBaristaSql } from '../gateways/barista-sql/start.js';
 import { type GroupService, NO_GROUP } from '../group/host/calls.js';
 import type { RunningPostgres } from '../group/postgres/postgres.js';
@@ -62,6 +63,8 @@ export interface RunningReplica {
   connectionFault(): string | null;
   /** The time since the last complete backup of this replica began; infinite if there is none. */
   backupAgeMs(): number;
+  /** What a peer has cost, or with null the hub. */
+  trafficOf(peer: ReplicaId | null): Traffic | undefined;
   /** Reloads all certificates. If a file is invalid, the previous certificate stays in use. */
   reloadCertificates(): void;
   /** Closes links, connections and data, in this order, then calls `done`. */
@@ -123,6 +126,7 @@ async function openParts(assembly: Assembly): Promise<RunningReplica> {
     opened.uplink = assembly.add(uplink);
     opened.drops = assembly.add(drops);
     openHubLink = () => link.another();
+    opened.hubMeter = link.meter;
     opened.hubCertificatesEnd = () => link.certificatesEnd();
   }
   if ((certificates ?? options.web?.tls ?? options.postgres?.tls ?? options.hub) !== undefined)
@@ -148,6 +152,7 @@ async function openParts(assembly: Assembly): Promise<RunningReplica> {
     fleet: (done) => (opened.fleet === undefined ? done(succeed([])) : opened.fleet.table(done)),
     access: () => accessOf(store, opened),
     connectionFault: () => connectionFaultOf(store, opened),
+    trafficOf: (peer) => (peer === null ? opened.hubMeter?.traffic : store.meters.trafficOf(peer)),
     backupAgeMs: () => store.lastBackup.ageMs(environment.clock.now()),
     reloadCertificates: () => {
       certificates?.reload();

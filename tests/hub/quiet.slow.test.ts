@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { promised } from '../../src/base/outcome.js';
 import { addSite, resetSite, revokeSite } from '../../src/hub/admin.js';
 import { DEFAULT_PACE } from '../../src/hub/limits.js';
 import { isBehind } from '../../src/hub/status.js';
@@ -59,6 +60,10 @@ describe.skipIf(MISSING !== null)('a site with nothing to say', () => {
     // One may have been due, and another have said that the site has caught up.
     expect(performance.now() - before.at).toBeGreaterThan(4 * 500);
     expect((link.bytes - before.bytes) / (calls() - before.calls)).toBeLessThan(100);
+
+    const sent = link.bytes;
+    const { hubTraffic } = await promised((done) => van.status(done));
+    expect(hubTraffic.sentBytes).toSatisfy((it) => it > sent && it < 2 * link.bytes);
 
     const status = await chain.status('van-7');
     const caughtUpAt = status.caughtUp.getTime();

@@ -141,6 +141,9 @@ function factsOf({ status, askedAt, answeredAt, clockAheadMs }: Reading, lag: La
     waitsFor: [...new Set([...waitsFor.filter((other) => other !== origin).map(replicaIdOf), ...unmet])],
     clockAheadMs,
     devices,
+    traffic: [...status.links, { peer: null, traffic: status.hubTraffic }].flatMap(({ peer, traffic }) =>
+      traffic === undefined ? [] : [[peer, traffic.sentBytes, traffic.receivedBytes] as const],
+    ),
     notices: [...notices, ...missing, ...expiryNotices(status), ...(open === true ? [OPEN] : [])],
   };
 }

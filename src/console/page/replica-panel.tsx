@@ -4,7 +4,7 @@ import { plural } from '../../base/printable.js';
 import type { ClusterView, ReplicaView } from '../calls.js';
 import { Badge, Button, Problem, Refusal, Scrolling } from './controls.jsx';
 import { Dialog } from './dialog.jsx';
-import { duration, some, visible } from './format.js';
+import { duration, size, some, visible } from './format.js';
 import { driftOf, healthOf, LINK_TONES } from './health.js';
 import { call, useAction } from './server.js';
 
@@ -34,6 +34,10 @@ export function ReplicaPanel({
   const busy = action.isBusy ? 'a change is in progress' : null;
   const setLinks = (peers: readonly string[], isCut: boolean): void =>
     action.run(() => call('setLinks', { id, peers, isCut }));
+  const trafficOf = (peer: string | null): string | undefined => {
+    const [, sent, received = 0] = facts?.traffic.find(([other]) => other === peer) ?? [];
+    return sent === undefined ? undefined : `${size(sent)} sent, ${size(received)} received since its start`;
+  };
   const start = (): void => action.run(() => call('setRunning', { id, isRunning: true }));
   return (
     <section class="card" aria-label="Selected replica">
@@ -80,6 +84,12 @@ export function ReplicaPanel({
             <dd>{some(awaited) || 'nobody'}</dd>
           </>
         )}
+        {trafficOf(null) !== undefined && (
+          <>
+            <dt>Hub</dt>
+            <dd>{trafficOf(null)}</dd>
+          </>
+        )}
       </dl>
       {links.length > 0 && (
         <Scrolling name="Links">
@@ -93,6 +103,7 @@ export function ReplicaPanel({
                     {state === 'cut' ? 'Heal' : 'Cut'}
                   </Button>
                 )}
+                {trafficOf(peer) !== undefined && <p class="hint">{trafficOf(peer)}</p>}
                 {note !== undefined && <p class="hint">{visible(note)}</p>}
               </li>
             ))}

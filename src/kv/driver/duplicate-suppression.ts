@@ -12,7 +12,9 @@ const NAMED_MAX = 16;
 /** The same for notices with a survey, since each unnamed neighbour forwards the survey to all the others. */
 const ASKED_NAMED_MAX = 256;
 
-type Neighbour = Pick<Link<never>, 'isNotified' | 'notify'> & { readonly pulls: Pick<Pulls<never>, 'announce'> };
+type Neighbour = Pick<Link<never>, 'isNotified' | 'isCovered' | 'notify'> & {
+  readonly pulls: Pick<Pulls<never>, 'announce'>;
+};
 type NoticeSource = Pick<Replica<never, never>, 'terms' | 'origin' | 'nextNews'>;
 
 /** A neighbour that notifies others. */
@@ -87,9 +89,9 @@ export class DuplicateSuppression {
     named: readonly ReplicaId[],
     surveys: SurveyNews | null,
   ): UpdateNotice | null {
-    const fresh = replica.nextNews(to, known)?.fresh ?? null;
+    const fresh = this.#neighbours.get(to)?.isCovered ? null : (replica.nextNews(to, known)?.fresh ?? null);
     const left = fresh === null ? null : this.#leftFor(to, fresh);
-    const isMistaken = named.some((other) => this.#neighbours.get(other)?.isNotified !== true);
+    const isMistaken = named.some((other) => !isTold(this.#neighbours.get(other)));
     if (left === null && !isMistaken && surveys === null) return null;
     const { terms, origin: from } = replica;
     const told = this.#toldBeside(to, surveys === null || surveys.asked.length === 0 ? NAMED_MAX : ASKED_NAMED_MAX);
@@ -109,7 +111,11 @@ export class DuplicateSuppression {
   #toldBeside(id: ReplicaId, namedMax: number): readonly ReplicaId[] {
     if (this.#neighbours.size > namedMax + 1) return [];
     const told: ReplicaId[] = [];
-    for (const [other, { isNotified }] of this.#neighbours) if (isNotified && other !== id) told.push(other);
+    for (const [other, neighbour] of this.#neighbours) if (isTold(neighbour) && other !== id) told.push(other);
     return told;
   }
+}
+
+function isTold(neighbour: Neighbour | undefined): boolean {
+  return neighbour?.isNotified === true && !neighbour.isCovered;
 }

@@ -6,6 +6,7 @@ import { VersionVector } from '../core/model/version-vector.js';
 import type { KvOperation } from '../machine/kv.js';
 import { pullAnnounced } from './announced.js';
 import type { Compactor } from './compactor.js';
+import { Delegation } from './delegation.js';
 import { DuplicateSuppression } from './duplicate-suppression.js';
 import type { Link } from './link/link.js';
 import { NoticePacer } from './notice-pacer.js';
@@ -29,6 +30,7 @@ interface EagerSyncParts extends StepContext {
  */
 export class EagerSync {
   readonly pacer: NoticePacer;
+  readonly delegation: Delegation;
   readonly #parts: EagerSyncParts;
   readonly #duplicates: DuplicateSuppression;
   /** The part of a vector that the replica lacks; null if it lacks nothing. */
@@ -40,24 +42,28 @@ export class EagerSync {
   constructor(parts: EagerSyncParts) {
     this.#parts = parts;
     this.#duplicates = new DuplicateSuppression(parts.links);
+    this.delegation = new Delegation(parts, () => this.notify());
     this.pacer = new NoticePacer({ ...parts, isNotifying: () => this.#isNotifying(), notify: () => this.notify() });
   }
 
   close(): void {
     this.#cancelForward?.();
     this.pacer.close();
+    this.delegation.close();
   }
 
   /** Notifies the neighbours of new writes. */
   notify(): void {
-    if (isEager(this.#parts.settings)) for (const link of this.#parts.links.values()) link.notify();
+    if (!isEager(this.#parts.settings)) return;
+    this.delegation.choose();
+    for (const link of this.#parts.links.values()) link.notify();
   }
 
   /** True if a notice is in flight to each neighbour that can be notified, and there is one. */
   #isNotifying(): boolean {
     let isAny = false;
     for (const link of this.#parts.links.values()) {
-      if (link.isNotified && !link.isNotifying) return false;
+      if (link.isNotified && !link.isCovered && !link.isNotifying) return false;
       isAny ||= link.isNotifying;
     }
     return isAny;
@@ -80,6 +86,7 @@ export class EagerSync {
   /** Sends new notices, because other neighbours may rely on this replica having notified the peer. */
   newsFailed(peer: ReplicaId): void {
     this.#parts.surveys.forget(peer);
+    this.delegation.lost(peer);
     this.notify();
   }
 
@@ -128,6 +135,14 @@ export class EagerSync {
     pullAnnounced(this.#parts.links, this.#missing);
   }
 
+  /** Records the last batch from a neighbour. `askedAt` is the time of its request; null if it was pushed. */
+  synced(link: Link<KvOperation>, batch: PullBatch<KvOperation>, askedAt: number | null): void {
+    if (askedAt === null) return this.delegation.pushed(link);
+    const { relays } = link;
+    link.replied(batch, askedAt);
+    if (relays.some((peer) => !link.relays.includes(peer))) this.notify();
+  }
+
   /** See `DuplicateSuppression.pulled`. */
   pulled({ from, seen }: PullBatch<KvOperation>): void {
     this.#duplicates.pulled(from, seen);
@@ -141,6 +156,11 @@ export class EagerSync {
   /** Records that a pull from `peer` has failed, so that other neighbours must deliver what it announced. */
   lost(peer: ReplicaId): void {
     this.#duplicates.lost(peer, this.#missing);
+    this.delegation.lost(peer);
+    const link = this.#parts.links.get(peer);
+    if (link === undefined || link.relays.length === 0 || link.pulls.isAlternate) return;
+    link.relays = [];
+    this.notify();
   }
 
   /** Asks other replicas what they hold, because a caller waits for that. */

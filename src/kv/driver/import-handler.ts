@@ -1,7 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import { type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { type Done, fail } from '../../base/outcome.js';
-import type { BundleOffer, ImportBatch, ImportReply } from '../core/messages/bundle.js';
+import type { BundleOffer, GuessedBatch, ImportBatch, ImportReply } from '../core/messages/bundle.js';
 import type { PeerConnection } from '../core/ports/connections.js';
 import type { DriverContext } from './context.js';
 import { ImportSource } from './import-source.js';
@@ -34,6 +34,7 @@ export class ImportHandler<Op> {
     const peer = replicaIdOf(offer.from);
     this.#imports.set(number, reverse);
     if (isLive) {
+      if (offer.guess?.batch.from === offer.from) reverse.guess = offer.guess as GuessedBatch<Op>;
       this.#live.get(peer)?.close();
       this.#live.set(peer, reverse);
     }

@@ -1,16 +1,18 @@
 import { BaristaError } from '../../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import type { Cancel, Timers } from '../../base/time.js';
-import { IMPORT_REQUESTS_MAX, type ImportReply } from '../core/messages/bundle.js';
+import { type GuessedBatch, IMPORT_REQUESTS_MAX, type ImportReply } from '../core/messages/bundle.js';
 import type { PullBatch, PullRequest, UpdateNotice } from '../core/messages/messages.js';
-import type { PeerConnection } from '../core/ports/connections.js';
 import type { DriverContext } from './context.js';
+import type { PullSource } from './link/ports.js';
 
 /**
  * The sender of an import, as a pull sees it. Each of its calls answers one request, and is held until its reply can carry
  * the next. A peer that pushes numbered batches takes several requests in one reply, which keeps a distant link busy.
  */
-export class ImportSource<Op> implements PeerConnection<Op> {
+export class ImportSource<Op> implements PullSource<Op> {
+  /** The batch that came with the offer, until the pull takes it. */
+  guess: GuessedBatch<Op> | null = null;
   readonly #number: number;
   readonly #isLive: boolean;
   readonly #timers: Timers;
@@ -34,6 +36,12 @@ export class ImportSource<Op> implements PeerConnection<Op> {
     this.#partTimeoutMs = isLive ? settings.livePartTimeoutMs : settings.importPartTimeoutMs;
     this.#isLive = isLive;
     this.#caller = caller;
+  }
+
+  takeGuess(): GuessedBatch<Op> | null {
+    const { guess } = this;
+    this.guess = null;
+    return guess;
   }
 
   pull(request: PullRequest, _timeoutMs: number, done: Done<PullBatch<Op>>): void {

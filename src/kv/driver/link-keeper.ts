@@ -40,7 +40,8 @@ export interface LinkKeeperParts {
   readonly cluster: string;
   /** The current origin of this replica. */
   readonly origin: () => Origin;
-  readonly reach: (address: Address) => ReachedPeer;
+  /** Connects to whichever replica is at the address. The traffic counts for `peer`. */
+  readonly reach: (address: Address, peer?: ReplicaId) => ReachedPeer;
   /** Finds the address under which a peer at `peer` can reach this replica. */
   readonly reachedFrom: (peer: Address, done: Done<Address>) => void;
   readonly store: LinkStore;
@@ -267,7 +268,7 @@ export class LinkKeeper {
     const due = addresses.filter((one) => kept.addresses.isDue(one, this.#parts.clock.now()));
     const address = due[kept.failures % due.length];
     if (address === undefined) return this.#lookAfter(kept, PROBE_MS);
-    const reached = this.#parts.reach(address);
+    const reached = this.#parts.reach(address, kept.id ?? undefined);
     kept.reached = reached;
     kept.tried = address;
     reached.status(TIMEOUT_MS, (outcome) => {

@@ -22,7 +22,7 @@ type Serve = (request: PullRequest, done: Done<Batch>) => void;
 interface PullHandlerParts extends StepContext {
   readonly admission: Admission;
   readonly answers: Pick<Answers, 'changed'>;
-  readonly eager: Pick<EagerSync, 'noteRelayed' | 'noteVector' | 'forwardReportRequest'>;
+  readonly eager: Pick<EagerSync, 'noteRelayed' | 'noteVector' | 'forwardReportRequest' | 'delegation'>;
   readonly incarnations: Pick<Incarnations, 'leaveIfCopied'>;
 }
 
@@ -46,7 +46,9 @@ export class PullHandler {
     }
     link.asked();
     if (request.ahead === true) return this.#serveAhead(link, request, done);
-    this.serve(request, done, (batch) => link.withSurveys(link.served.numbered(batch, request, null)));
+    this.serve(request, done, (batch) =>
+      eager.delegation.withRelays(link, request, link.withSurveys(link.served.numbered(batch, request, null))),
+    );
     link.holds(request.from, request.seen);
     answers.changed();
     // A pull request says what the peer holds, as an update notice does.
@@ -79,7 +81,7 @@ export class PullHandler {
   }
 
   /** Pushes writes to a peer that cannot pull. This is a reverse pull, so it also reveals what the peer holds. */
-  push(connection: ImportConnection<KvOperation>, done: Done<void>): void {
+  push(connection: Omit<ImportConnection<KvOperation>, 'close'>, done: Done<void>): void {
     const { current, outage, links, answers, settings } = this.#parts;
     if (outage.ofReads !== null) return done(fail(outage.ofReads));
     const { terms, origin } = current.replica;

@@ -7,6 +7,7 @@ import type {
   BundleSignature,
   ExportReply,
   ExportRequest,
+  GuessedBatch,
   ImportBatch,
   ImportReply,
   SectionChunk,
@@ -49,13 +50,27 @@ export const exportReply: Codec<ExportReply<KvOperation>> = recordOf<ExportReply
   batch: required(2, pullBatch),
 });
 
+const guessedBatch: Codec<GuessedBatch<KvOperation>> = recordOf<GuessedBatch<KvOperation>>('GuessedBatch', {
+  seen: required(1, versionVector),
+  life: required(2, time),
+  batch: required(3, pullBatch),
+});
+
 export const importRequest: Codec<BundleOffer> = structOf<BundleOffer>('ImportRequest')
   .required(1, 'terms', clusterTerms)
   .required(2, 'sender', origin, (offer) => offer.from)
   .required(3, 'since', versionVector)
   .required(4, 'seen', versionVector)
   .optional(5, 'live', bool, ({ live }) => live || null)
-  .build((terms, from, since, seen, live) => ({ terms, from, since, seen, ...(live === true ? { live } : {}) }));
+  .optional(6, 'guess', guessedBatch, ({ guess }) => (guess ?? null) as GuessedBatch<KvOperation> | null)
+  .build((terms, from, since, seen, live, guess) => ({
+    terms,
+    from,
+    since,
+    seen,
+    ...(live === true ? { live } : {}),
+    ...(guess === null ? {} : { guess }),
+  }));
 
 export const importBatch: Codec<ImportBatch<KvOperation>> = structOf<ImportBatch<KvOperation>>('ImportBatch')
   .required(1, 'number', time)

@@ -178,8 +178,10 @@ export const standing: Codec<CompactionStatus> = structOf<CompactionStatus>('Sta
   .optional(6, 'isPartial', bool, ({ isPartial }) => isPartial ?? null)
   .optional(7, 'hasUnmet', bool, ({ hasUnmet }) => hasUnmet ?? null)
   .optional(8, 'isEstablished', bool, ({ isEstablished }) => isEstablished ?? null)
-  .build((base, admitsAfter, clock, members, isNew, isPartial, hasUnmet, isEstablished) => {
-    const standing = { base, admitsAfter, clock, members };
+  .optional(9, 'relays', list(replicaId), ({ relays }) => relays ?? null)
+  .build((base, admitsAfter, clock, members, isNew, isPartial, hasUnmet, isEstablished, relays) => {
+    const standing =
+      relays === null ? { base, admitsAfter, clock, members } : { base, admitsAfter, clock, members, relays };
     if (!isNew) return standing;
     const flags = { ...(isPartial && { isPartial }), ...(hasUnmet && { hasUnmet }) };
     return { isNew, ...flags, ...(isEstablished && { isEstablished }), ...standing };

@@ -5,6 +5,7 @@ import type { DropRelay } from '../../hub/site/drop-relay.js';
 import type { Uplink } from '../../hub/site/uplink.js';
 import type { LinkKeeper } from '../../kv/driver/link-keeper.js';
 import type { CallListener } from '../../net/call-listener.js';
+import type { TrafficMeter } from '../../net/traffic-meter.js';
 import type { Listener } from '../../rpc/server.js';
 import type { Discovery } from '../discovery/discovery.js';
 import type { Environment } from '../environment.js';
@@ -32,6 +33,7 @@ export interface Opened {
   uplink?: Uplink;
   drops?: DropRelay;
   hubCertificatesEnd?: () => number;
+  hubMeter?: TrafficMeter;
   fleet?: Fleet;
 }
 

@@ -1,5 +1,6 @@
 import type { Address } from '../../base/address.js';
 import { toBaristaError } from '../../base/errors.js';
+import type { ReplicaId } from '../../base/ids.js';
 import { fail, promised, succeed } from '../../base/outcome.js';
 import { NO_GROUP } from '../../group/host/calls.js';
 import { LinkKeeper } from '../../kv/driver/link-keeper.js';
@@ -77,6 +78,7 @@ export async function listen(assembly: Assembly, store: Store, { host, port }: A
     remains,
     inspections: servedInspections(relay, control),
     fleet: opened.fleet === undefined ? NO_FLEET : servedFleet(opened.fleet, store),
+    meterOf: (peer: ReplicaId) => store.meters.from(peer),
     tls: store.certificates,
     log: options.log,
     metrics: options.metrics,
@@ -143,6 +145,7 @@ export async function openLinks(assembly: Assembly, store: Store, listening: Add
   const shared = { driver, cluster, origin, reach, clock: { now: environment.steady }, timers, log };
   const keeper = new LinkKeeper(peers, {
     ...shared,
+    reach: (address, peer) => reach(address, undefined, peer),
     reachedFrom: (peer, done) =>
       advertised === null ? reachedFrom(peer, listening, done, options.proxy) : done(succeed(advertised)),
     store: store.data.links,

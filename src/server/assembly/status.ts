@@ -16,7 +16,7 @@ export function statusOf(store: Store, opened: Opened, done: Done<Status>): void
   driver.status((outcome) => {
     if (!outcome.ok) return done(outcome);
     const { disk, discovery, uplink, group, web } = opened;
-    const status = outcome.value;
+    const status = withTraffic(outcome.value, store, opened);
     const all = [
       ...coded('disk', disk?.notice),
       ...noticesOfCertificates(store, status),
@@ -31,6 +31,15 @@ export function statusOf(store: Store, opened: Opened, done: Done<Status>): void
       succeed({ ...status, ...noticeFields(all), accepted: driver.accepted, ...accessOf(store, opened), ...devices }),
     );
   });
+}
+
+/** A replica on a simulated network has no traffic. */
+function withTraffic(status: Status, { meters }: Store, { hubMeter }: Opened): Status {
+  const links = status.links.map((link) => {
+    const traffic = meters.trafficOf(link.peer);
+    return traffic.sentBytes === 0 ? link : { ...link, traffic };
+  });
+  return { ...status, links, ...(hubMeter && { hubTraffic: hubMeter.traffic }) };
 }
 
 /** The notices about permissions, keys, and the certificates that `barista certs renew` does not renew. */

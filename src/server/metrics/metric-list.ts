@@ -1,4 +1,6 @@
 import { ERROR_CODES } from '../../base/errors.js';
+import type { ReplicaId } from '../../base/ids.js';
+import type { Traffic } from '../../base/traffic.js';
 import type { GroupStatus, MemberProgress, PostgresState } from '../../group/host/calls.js';
 import { longestMs, SYMPTOM_KINDS } from '../../group/host/symptoms.js';
 import type { UplinkState } from '../../hub/site/uplink.js';
@@ -17,6 +19,8 @@ export interface Readings {
   readonly replica: Observation;
   /** Null if the replica has no hub. */
   readonly hub: UplinkState | null;
+  /** See `RunningReplica`. */
+  readonly trafficOf: (peer: ReplicaId | null) => Traffic | undefined;
   /** Empty at a restricted replica. */
   readonly fleet?: readonly FleetMember[];
   readonly meter: Meter;
@@ -243,6 +247,9 @@ export const METRICS: readonly MetricKind[] = [
   peerCounter('barista_peer_pulls_total', 'Finished pulls from the peer', ({ pulls }) => pulls.ended),
   peerCounter('barista_peer_pulls_failed_total', 'Failed pulls from the peer', ({ pulls }) => pulls.failed),
   peerCounter('barista_peer_pulled_writes_total', 'Writes pulled from the peer', ({ pulls }) => pulls.writes),
+  counter('barista_peer_traffic_bytes_total', 'IP bytes exchanged with the peer', ({ replica, trafficOf }) =>
+    replica.peers.flatMap(({ peer }) => directionsOf(trafficOf(peer), { peer })),
+  ),
 
   groupGauge('barista_group_info', 'Always 1; the ID distinguishes groups that have the same name', ({ id }) =>
     id === null ? [] : [[1, { group_id: id }]],
@@ -316,6 +323,9 @@ export const METRICS: readonly MetricKind[] = [
   hubGauge('barista_uplink_sending', '1 if this replica sends for its site', (hub) => Number(hub.isSending)),
   hubGauge('barista_uplink_contact_seconds', "Unix time of the hub's last answer", (hub) => inSeconds(hub.contactAt)),
   hubGauge('barista_uplink_backlog', 'Approximate number of changes that the hub lacks', (hub) => hub.backlog),
+  counter('barista_uplink_traffic_bytes_total', 'IP bytes exchanged with the hub', ({ trafficOf }) =>
+    directionsOf(trafficOf(null)),
+  ),
 ];
 
 function gauge(name: string, help: string, read: MetricKind['read']): MetricKind {
@@ -374,6 +384,14 @@ function ofMembers({ members, progress }: GroupStatus, read: (member: MemberProg
 
 function peerCounter(name: string, help: string, read: (peer: PeerObservation) => number): MetricKind {
   return { ...peerGauge(name, help, read), type: 'counter' };
+}
+
+function directionsOf(traffic: Traffic | undefined, labels: Labels = {}): Sample[] {
+  if (traffic === undefined) return [];
+  return [
+    [traffic.sentBytes, { ...labels, direction: 'sent' }],
+    [traffic.receivedBytes, { ...labels, direction: 'received' }],
+  ];
 }
 
 function inSeconds(ms: number | null): number | null {

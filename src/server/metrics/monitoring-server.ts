@@ -160,6 +160,7 @@ export class MonitoringServer {
     return {
       replica,
       hub: this.#replica.uplink?.state ?? null,
+      trafficOf: this.#replica.trafficOf,
       meter: this.meter,
       load: listener?.load ?? { connections: 0, heldBytes: 0 },
       attachments: this.#replica.attachments.counts(),

@@ -50,6 +50,9 @@ describe.skipIf(!hasChromium)('the console', () => {
     // Nothing was written, however long the cluster has been idle.
     expect(await page.locator('.plot').nth(1).getAttribute('aria-label')).toMatch(/ is 0$/);
 
+    await tab.select('1');
+    await tab.shows('.links .hint', Array(2).fill(/^[\d.]+ KiB sent, [\d.]+ KiB received since its start$/));
+
     await tab.click('Cut the link between 1 and 3');
     await tab.shows('.tile dd', ['3 of 3 up', '2 of 3 up', 'in sync', 'none']);
     await page.locator('.handle').last().focus();

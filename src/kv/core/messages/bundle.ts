@@ -42,6 +42,15 @@ export interface BundleOffer {
   readonly seen: VersionVector;
   /** True if there is no bundle: `from` pushes its writes, because this replica cannot reach it. */
   readonly live?: boolean;
+  /** With `live`: the answer to the request that the sender expects (push-guess.ts). */
+  readonly guess?: GuessedBatch<unknown> | undefined;
+}
+
+export interface GuessedBatch<Op> {
+  /** The vector and the `life` of the expected request. */
+  readonly seen: VersionVector;
+  readonly life: number;
+  readonly batch: PullBatch<Op>;
 }
 
 /** Answers a request of the import with this number. */

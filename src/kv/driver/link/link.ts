@@ -1,13 +1,14 @@
 import type { Address } from '../../../base/address.js';
 import { incarnationOf, type Origin, type ReplicaId } from '../../../base/ids.js';
 import { type Done, succeed } from '../../../base/outcome.js';
+import type { Clock } from '../../../base/time.js';
 import type { PullBatch, UpdateNotice } from '../../core/messages/messages.js';
 import type { SurveyNews } from '../../core/messages/survey.js';
 import { VersionVector } from '../../core/model/version-vector.js';
 import type { LinkConnection } from '../../core/ports/connections.js';
 import type { DriverContext } from '../context.js';
 import { Contact } from './contact.js';
-import { Notifier } from './notifier.js';
+import { Notifier, withOwnWrites } from './notifier.js';
 import type { LinkSteps } from './ports.js';
 import { Pulls } from './pulls.js';
 import { Pusher } from './pusher.js';
@@ -16,6 +17,8 @@ import { ServedBatches } from './served-batches.js';
 
 /** The most notices whose surveys wait for a pull of the peer. The oldest is dropped, and its initiator asks again. */
 const UNSENT_MAX = 64;
+/** The factor by which one slow reply raises the estimate of the round trip. */
+const ROUND_TRIP_GROWTH = 1.25;
 
 /** A neighbour. The link connects the parts that pull from it, push to it and notify it, and tells them what the peer does. */
 export class Link<Op> {
@@ -25,7 +28,16 @@ export class Link<Op> {
   readonly pulls: Pulls<Op>;
   readonly schedule: Schedule<Op>;
   readonly served: ServedBatches<Op>;
-  readonly #pusher: Pusher;
+  /** The neighbours to which the peer passes on this replica's writes, as of its last reply. */
+  relays: readonly ReplicaId[] = [];
+  /** True while a delegate notifies the peer of this replica's writes (delegation.ts). */
+  isCovered = false;
+  /** About the shortest recent time from a pull request to its reply; null before the first. */
+  roundTripMs: number | null = null;
+  /** When the notice left that has no reply yet; null if there is none. */
+  #noticedAt: number | null = null;
+  readonly #clock: Clock;
+  readonly #pusher: Pusher<Op>;
   readonly #notifier: Notifier;
   readonly #connection: LinkConnection<Op>;
   /** The peer's latest known incarnation. */
@@ -46,12 +58,8 @@ export class Link<Op> {
     this.#connection = connection;
     const contact = new Contact(peer, context, () => steps.isRetired(peer));
     const pulls = new Pulls({ peer, connection, steps, context, contact });
-    const pusher = new Pusher(contact, context.clock, (done) =>
-      steps.push(connection, (outcome) => {
-        contact.pushEnded(outcome);
-        done(outcome);
-      }),
-    );
+    const pusher = new Pusher({ connection, steps, contact, clock: context.clock, holdings: this });
+    this.#clock = context.clock;
     this.contact = contact;
     this.pulls = pulls;
     this.#pusher = pusher;
@@ -64,7 +72,7 @@ export class Link<Op> {
         steps.newsFailed(peer);
       },
     });
-    const hasAll = (): boolean => this.#held !== null && steps.isCoveredBy(this.#held[1]);
+    const hasAll = (): boolean => this.#held !== null && steps.isCoveredBy(withOwnWrites(...this.#held));
     this.schedule = new Schedule({ peer, connection, steps, context, contact, pulls, pusher, hasAll });
     this.schedule.start();
   }
@@ -80,7 +88,13 @@ export class Link<Op> {
     }
 
     contact.heartbeat.raise();
-    if (contact.oneWay !== 'in') return this.#connection.news(news, timeoutMs, done);
+    if (contact.oneWay !== 'in') {
+      this.#noticedAt = this.#clock.now();
+      return this.#connection.news(news, timeoutMs, (outcome) => {
+        this.#noticedAt = null;
+        done(outcome);
+      });
+    }
 
     // A peer that cannot be reached pulls when its heartbeat is answered, and gets the surveys with the reply.
     if (news.surveys !== undefined && this.#unsent.push(news.surveys) > UNSENT_MAX) this.#unsent.shift();
@@ -116,8 +130,21 @@ export class Link<Op> {
 
   /** Notifies the peer of new writes, unless it knows them. */
   notify(): void {
-    this.schedule.changed();
+    this.schedule.changed(this.isCovered);
     this.#notifier.notify();
+  }
+
+  /** Records the last batch of a pull over the link's own connection, and when it was requested. */
+  replied({ standing: { relays = [] } }: PullBatch<Op>, askedAt: number): void {
+    const tookMs = Math.max(this.#clock.now() - askedAt, 0);
+    this.roundTripMs = Math.min(tookMs, ROUND_TRIP_GROWTH * (this.roundTripMs ?? tookMs) + 1);
+    this.relays = relays;
+  }
+
+  /** How long a notice, or the offer of a push, has had no reply; null if none is in flight. */
+  get offeringMs(): number | null {
+    const offeredAt = this.#pusher.offeredAt ?? this.#noticedAt;
+    return offeredAt === null ? null : Math.abs(this.#clock.now() - offeredAt);
   }
 
   /** True if the peer is notified of new writes: the last notice did not fail. */

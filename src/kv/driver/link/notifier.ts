@@ -1,5 +1,5 @@
 import type { Origin, ReplicaId } from '../../../base/ids.js';
-import { ORIGINS_MAX } from '../../../base/limits.js';
+import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
 import type { Done } from '../../../base/outcome.js';
 import type { UpdateNotice } from '../../core/messages/messages.js';
 import { VersionVector } from '../../core/model/version-vector.js';
@@ -69,7 +69,7 @@ export class Notifier {
     this.#peer = peer;
     // Forgetting known writes only causes duplicate notices.
     if (this.#known.sizeWith(vector) > ORIGINS_MAX) this.#known = new VersionVector();
-    this.#known.merge(vector);
+    this.#known.merge(withOwnWrites(peer, vector));
     if (!this.#silent) return;
     this.#silent = false;
     this.notify();
@@ -82,4 +82,11 @@ export class Notifier {
       this.#steps.failed();
     } else if (this.#again) this.notify();
   }
+}
+
+/** Adds to a peer's vector the writes that it will accept itself, which may arrive here by way of another replica. */
+export function withOwnWrites(peer: Origin, vector: VersionVector): VersionVector {
+  const all = vector.clone();
+  all.raise(peer, TIME_MAX);
+  return all;
 }

@@ -42,7 +42,7 @@ interface ScheduleParts<Op> {
   readonly context: DriverContext;
   readonly contact: Contact;
   readonly pulls: Pulls<Op>;
-  readonly pusher: Pusher;
+  readonly pusher: Pusher<Op>;
   /** True if the peer is known to hold every write that this replica claims. */
   readonly hasAll: () => boolean;
 }
@@ -61,6 +61,8 @@ export class Schedule<Op> {
   #rejections = 0;
   /** True if the replica has new writes that the peer was not known to hold at the last tick. */
   #isUnconfirmed = false;
+  /** True if the last new writes were left to a delegate. Periodic pulls then only check that they have arrived. */
+  #isDelegated = false;
   /** The pause that the last pull has earned by finding nothing. */
   #pauseMs = 0;
   /** `Pulls.announced` at the last tick. */
@@ -91,10 +93,14 @@ export class Schedule<Op> {
     this.#cancelTimer?.();
   }
 
-  /** Records that the replica has new writes, which a notice announces. */
-  changed(): void {
+  /** Records that the replica has new writes, which a notice announces, or else a delegate. */
+  changed(isDelegated: boolean): void {
+    const { contact, hasAll } = this.#parts;
+    // A peer that pushes sets the pace of its own writes, also of those that another replica has passed on.
+    if (contact.oneWay === 'in' && hasAll()) return;
     this.#idleMs = 0;
-    this.#isUnconfirmed = true;
+    this.#isUnconfirmed = !isDelegated;
+    this.#isDelegated = isDelegated;
   }
 
   /** Makes both sides pull, because something changed that notices do not announce. */
@@ -136,12 +142,17 @@ export class Schedule<Op> {
     if (context.settings.heartbeatMs === null || contact.lastError !== null) this.#idleMs = this.#wokenMs = 0;
     // Pulls follow new writes until they have arrived. A request repeats a lost notice, and a reply confirms the arrival.
     this.#isUnconfirmed &&= !hasAll();
-    const intervalMs = this.#isUnconfirmed ? Math.min(this.#idleMs / 2, this.#intervalMs) : this.#intervalMs;
+    // A push confirms its arrival itself.
+    const intervalMs =
+      this.#isUnconfirmed && !pusher.isPushing ? Math.min(this.#idleMs / 2, this.#intervalMs) : this.#intervalMs;
     // Announced writes wait for the pull from another peer only from one tick to the next, since that may be slow or silent.
     const isOverdue = pulls.announced !== null && pulls.announced === this.#announced;
     this.#announced = pulls.announced;
     if (this.#sinceSyncMs >= Math.max(isOverdue ? 0 : intervalMs, this.#backoffMs)) {
-      return this.#sync(() => this.#awaitTick(periodMs), this.#isUnconfirmed || !this.#wasPushed);
+      return this.#sync(
+        () => this.#awaitTick(periodMs),
+        this.#isUnconfirmed || !(this.#isDelegated || this.#wasPushed),
+      );
     }
     if (contact.works) pusher.pushIfOwed();
     this.#awaitTick(periodMs);
@@ -210,7 +221,7 @@ export class Schedule<Op> {
       this.#pauseMs = mayPause ? Math.min(IDLE_FACTOR * (this.#now - begunAt), IDLE_MS_MAX) : 0;
       if (outcome.ok) {
         this.#rejections = 0;
-        if (wantsPush) pusher.pushSoon();
+        if (wantsPush || (this.#isDelegated && isPushing)) pusher.pushSoon();
       } else if (isRejection(outcome.error) && !steps.isRevoked(peer)) this.#rejections += 1;
       // A replica whose disk is full cannot pull, but may have the only copy of its writes.
       else if (outcome.error.code === 'ERR_STORAGE' && !hasAll()) pusher.pushSoon();

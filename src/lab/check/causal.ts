@@ -129,8 +129,7 @@ class CausalCheck {
       this.#findings.looked('causal');
       if (!this.#isOlder(read, last)) continue;
       // The pages of a lost sender are in key order, so they may have a write and lack its past, which is gone with the disk.
-      const isOfPages = (it: StampedWrite): boolean =>
-        this.#excuses.ofUncovered(it, read, { replica: null, end: read.end }) === 'gap';
+      const isOfPages = (it: StampedWrite): boolean => this.#excuses.ofUncovered(it, read, read) === 'gap';
       const excuse =
         this.#excuses.ofStale(last.stampedWrites, read) ?? (last.stampedWrites.some(isOfPages) ? 'gap' : null);
       const message = (): string => `${describeRead(read)}: in its past is ${describeOperation(last)}`;

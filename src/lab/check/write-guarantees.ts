@@ -67,7 +67,11 @@ function checkGuarantee(
           const { write, needed } = list[at] as Need;
           findings.looked(check);
           if (covers(state.seen, needed)) break;
-          const excuse = excuses.ofUncovered(needed, null, { replica: null, end: state.at });
+          // The write spreads from the replica that accepted it, which must be the one with the gap.
+          const excuse = excuses.ofUncovered(needed, null, {
+            replica: write.origin.replica.split('~')[0] ?? null,
+            end: state.at,
+          });
           findings.judge(check, excuse, () => {
             const knew = `its session had ${guarantee === 'monotonic-writes' ? 'written' : 'read'} ${describeWrite(needed)}`;
             return `${describeState(state)} claims ${describeWrite(write)}, and not what ${knew}`;

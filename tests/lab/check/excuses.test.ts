@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { DevicePart } from '../../../src/lab/check/device/events.js';
 import type { ChangeName, Header, Stamp, StateEvent, Vector } from '../../../src/lab/check/history.js';
-import { A1, A2, A3, B2, B3, logged, type Story, story } from './story.js';
+import { A1, A2, A3, B2, B3, logged, Story, story } from './story.js';
 
 /*
  * Each wrong history here passes if its observer saw nothing inside the replicas (`broken`), because one retirement,
@@ -282,6 +282,19 @@ test("a session is served with a lost sender's pages only where and when they ar
   expect(read(written().inner(pages), 'a').judged()).toEqual(['excused: gap']);
   expect(read(written().inner(pages), 'z').judged()).toEqual(['read-your-writes-set']);
   expect(read(written(), 'a').inner(pages).judged()).toEqual(['read-your-writes-set']);
+});
+
+test("the causal past of a lost sender's pages may be missing only where they are shown", () => {
+  const pages = { type: 'gap', replica: 'a', after: 0, upTo: B3, unclaimed: true } as const;
+  const judgedAt = (replica: string) =>
+    new Story()
+      .write('d', 'photo', 'x', B2)
+      .write('d', 'album', 'y', B3)
+      .inner(pages)
+      .read('c', 'album', 'y', B3, null, { replica: 'a' })
+      .read('c', 'photo', null, null, null, { replica })
+      .judged();
+  expect([judgedAt('a'), judgedAt('z')]).toEqual([['excused: gap'], ['causal']]);
 });
 
 describe('a replica that has moved writes', () => {

@@ -1,4 +1,5 @@
 import { CHECKOUT, RELEASES } from './releases.mjs';
+import { DEVICES } from './wanted/devices.mjs';
 import { FORMS } from './wanted/forms.mjs';
 import { SYNC } from './wanted/sync.mjs';
 
@@ -10,7 +11,7 @@ import { SYNC } from './wanted/sync.mjs';
  * - `matches(difference)`: true only for the differences that this line explains. differences.mjs describes the argument.
  * - `diverges`: true if the releases then hold different data, so that the rest of the story is not compared.
  */
-export const WANTED = [...SYNC, ...FORMS];
+export const WANTED = [...SYNC, ...FORMS, ...DEVICES];
 
 /** Returns the entries of the changes since one release, up to another or the checkout. */
 export function wantedBetween(earlier, later) {

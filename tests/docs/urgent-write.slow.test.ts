@@ -49,6 +49,7 @@ test.each(['replica', 'device'])("an alarm through a device overtakes a %s's bac
       ? await deviceAt(web, { follow: [] })
       : (await webReplica(null, { id: 'ship', listen: 0, peers, advertise })).session();
   const siren = await deviceAt(web, { name: 'alarms', follow: [] });
+  await (await ship.collection('log/').put('1', 'departed'))[kind === 'device' ? 'accepted' : 'stable']();
   await siren.synced();
   const sell = (_, i) => ship.collection('sale/').put(`${i}`, randomBytes(750).toString('base64'));
   await Promise.all(Array.from({ length: SALES }, sell));

@@ -11,7 +11,7 @@ const NAMED_MAX = 16;
 /** A neighbour is near if its round trip is this many times shorter than the requester's, which must be far. */
 const NEAR_FACTOR = 4;
 const FAR_MS_MIN = 20;
-/** A requester that pushes is behind NAT, and probably metered. For that one, a neighbour is near within this round trip. */
+/** A requester that cannot be reached is probably behind NAT, and metered. For that one, a neighbour is near within this round trip. */
 const NEAR_MS = 100;
 /** How long a delegate may take to answer a notice or an offer, in milliseconds and round trips, before the others are notified too. */
 const PATIENCE = { ms: 2_500, roundTrips: 4 };
@@ -62,7 +62,7 @@ export class Delegation {
     for (const link of this.#parts.links.values()) if (this.#named.get(link)?.includes(peer)) this.#revoke(link);
   }
 
-  /** Chooses the delegates for a round of notices, and sets `isCovered` of each link. */
+  /** Chooses the delegates for a round of notices, and sets `delegate` of each link. */
   choose(): void {
     const { links } = this.#parts;
     const candidates: Neighbour[] = [];
@@ -71,17 +71,17 @@ export class Delegation {
 
     // Others rely on this replica for the neighbours that it has named. Two replicas must not leave one to each other.
     const kept = new Set([...links.values()].flatMap((link) => this.#named.get(link) ?? []));
-    const covered = new Set<ReplicaId>();
+    const covered = new Map<ReplicaId, Neighbour>();
     const delegates: Neighbour[] = [];
     for (const link of candidates) {
       if (link.offeringMs === null) this.#silent.delete(link);
       if (covered.has(link.peer) || this.#silent.has(link) || !this.#isSound(link)) continue;
       kept.add(link.peer);
       const others = link.relays.filter((peer) => links.has(peer) && !kept.has(peer) && !covered.has(peer));
-      for (const peer of others) covered.add(peer);
+      for (const peer of others) covered.set(peer, link);
       if (others.length > 0) delegates.push(link);
     }
-    for (const link of links.values()) link.isCovered = covered.has(link.peer);
+    for (const link of links.values()) link.delegate = covered.get(link.peer) ?? null;
     this.#isCovering = covered.size > 0;
     if (delegates.length > 0) this.#watch(delegates);
   }
@@ -93,7 +93,7 @@ export class Delegation {
 
   #nearTo(requester: Neighbour): readonly ReplicaId[] {
     const farMs = requester.roundTripMs ?? 0;
-    const nearMs = requester.contact.oneWay === 'in' ? NEAR_MS : farMs < FAR_MS_MIN ? null : farMs / NEAR_FACTOR;
+    const nearMs = !requester.contact.works ? NEAR_MS : farMs < FAR_MS_MIN ? null : farMs / NEAR_FACTOR;
     const near: ReplicaId[] = [];
     if (nearMs === null) return near;
     for (const link of this.#parts.links.values()) {

@@ -140,7 +140,7 @@ export class EagerSync {
     if (askedAt === null) return this.delegation.pushed(link);
     const { relays } = link;
     link.replied(batch, askedAt);
-    if (relays.some((peer) => !link.relays.includes(peer))) this.notify();
+    if (relays.length !== link.relays.length || relays.some((peer, i) => peer !== link.relays[i])) this.notify();
   }
 
   /** See `DuplicateSuppression.pulled`. */

@@ -165,3 +165,22 @@ describe.each([false, true])('a van that names three offices (reachable: %s)', (
     expect(delayOf(put())).toBeLessThan(FAST_MS);
   });
 });
+
+test.each([1, 180])(
+  'a van behind NAT uploads a short backlog once, to three offices, after %i minutes away',
+  (minutes) => {
+    const { world, van, office, meter, put, delayOf, trickle } = story({ ids: 'abc' });
+    trickle(MINUTE, 10);
+    for (const server of office) world.network.cut(van.host, server.host);
+    world.sleep(minutes * MINUTE);
+    const keys = Array.from({ length: 200 }, () => put(van, 1_000));
+    world.sleep(MINUTE);
+
+    const before = meter.bytes;
+    world.network.calm();
+    expect(delayOf(keys.at(-1))).toBeLessThan(MINUTE);
+    world.sleep(MINUTE);
+    expect((meter.bytes - before) / 200_000).toBeLessThan(1.3);
+    expect(office.map((server) => world.status(server).links.at(-1))).toMatchObject(Array(3).fill({ oneWay: 'in' }));
+  },
+);

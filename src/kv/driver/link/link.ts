@@ -30,13 +30,14 @@ export class Link<Op> {
   readonly served: ServedBatches<Op>;
   /** The neighbours to which the peer passes on this replica's writes, as of its last reply. */
   relays: readonly ReplicaId[] = [];
-  /** True while a delegate notifies the peer of this replica's writes (delegation.ts). */
-  isCovered = false;
+  /** The neighbour that notifies the peer of this replica's writes (delegation.ts); null if this replica does. */
+  delegate: Link<Op> | null = null;
   /** About the shortest recent time from a pull request to its reply; null before the first. */
   roundTripMs: number | null = null;
   /** When the notice left that has no reply yet; null if there is none. */
   #noticedAt: number | null = null;
   readonly #clock: Clock;
+  readonly #hasAll: () => boolean;
   readonly #pusher: Pusher<Op>;
   readonly #notifier: Notifier;
   readonly #connection: LinkConnection<Op>;
@@ -72,8 +73,10 @@ export class Link<Op> {
         steps.newsFailed(peer);
       },
     });
-    const hasAll = (): boolean => this.#held !== null && steps.isCoveredBy(withOwnWrites(...this.#held));
-    this.schedule = new Schedule({ peer, connection, steps, context, contact, pulls, pusher, hasAll });
+    this.#hasAll = () => this.#held !== null && steps.isCoveredBy(withOwnWrites(...this.#held));
+    const awaitsDelegate = (): boolean | null => this.delegate && !this.delegate.#hasAll();
+    const parts = { peer, connection, steps, context, contact, pulls, pusher, hasAll: this.#hasAll, awaitsDelegate };
+    this.schedule = new Schedule(parts);
     this.schedule.start();
   }
 
@@ -125,7 +128,8 @@ export class Link<Op> {
   /** Pushes writes to the peer, which cannot pull, until it can. */
   startPushing(): void {
     this.contact.pushes = true;
-    this.#pusher.push(() => this.#notifier.notify());
+    if (this.isCovered) this.schedule.pushSoon();
+    else this.#pusher.push(() => this.#notifier.notify());
   }
 
   /** Notifies the peer of new writes, unless it knows them. */
@@ -145,6 +149,10 @@ export class Link<Op> {
   get offeringMs(): number | null {
     const offeredAt = this.#pusher.offeredAt ?? this.#noticedAt;
     return offeredAt === null ? null : Math.abs(this.#clock.now() - offeredAt);
+  }
+
+  get isCovered(): boolean {
+    return this.delegate !== null;
   }
 
   /** True if the peer is notified of new writes: the last notice did not fail. */

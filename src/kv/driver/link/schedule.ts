@@ -34,6 +34,9 @@ export const BACKOFF_MS_MAX = 30_000;
 const WAITED_FOR_MS = 1_000;
 /** If the peer rejects the link, that interval is this fraction of the backoff. */
 const WAITED_FOR_FRACTION = 1 / 2;
+/** A push waits this long for a delegate to pass the writes on, once it has them, and at most so long in all. */
+const RELAY_MS = 2_000;
+const DELEGATE_MS_MAX = 600_000;
 
 interface ScheduleParts<Op> {
   readonly peer: ReplicaId;
@@ -45,6 +48,8 @@ interface ScheduleParts<Op> {
   readonly pusher: Pusher<Op>;
   /** True if the peer is known to hold every write that this replica claims. */
   readonly hasAll: () => boolean;
+  /** True if the peer's delegate lacks some of them; null if it has no delegate. */
+  readonly awaitsDelegate: () => boolean | null;
 }
 
 /** Decides when a link pulls of its own accord: periodically, when its heartbeat is answered, and after a backoff. */
@@ -63,6 +68,8 @@ export class Schedule<Op> {
   #isUnconfirmed = false;
   /** True if the last new writes were left to a delegate. Periodic pulls then only check that they have arrived. */
   #isDelegated = false;
+  /** How long a push has waited for the delegate, and for how long that has had everything; null if none waits. */
+  #putOff: { waitedMs: number; relayedMs: number } | null = null;
   /** The pause that the last pull has earned by finding nothing. */
   #pauseMs = 0;
   /** `Pulls.announced` at the last tick. */
@@ -111,8 +118,26 @@ export class Schedule<Op> {
 
   /** Records a batch of a long pull. The periodic push would wait for its end, and with it an upload that was cut. */
   downloading(): void {
-    const { context, contact, pusher, hasAll } = this.#parts;
-    if (contact.pushes && context.settings.antiEntropyMs !== null && !hasAll()) pusher.pushSoon();
+    const { context, contact, hasAll } = this.#parts;
+    if (contact.pushes && context.settings.antiEntropyMs !== null && !hasAll()) this.pushSoon();
+  }
+
+  /** Pushes, but first gives a delegate the chance to deliver the same writes. */
+  pushSoon(): void {
+    const { pusher, hasAll, awaitsDelegate } = this.#parts;
+    if (awaitsDelegate() === null || hasAll()) pusher.pushSoon();
+    else this.#putOff ??= { waitedMs: 0, relayedMs: 0 };
+  }
+
+  #pushIfRelayed(delayMs: number): void {
+    const putOff = this.#putOff;
+    if (putOff === null) return;
+    const awaits = this.#parts.awaitsDelegate();
+    putOff.waitedMs += delayMs;
+    if (awaits === false || putOff.relayedMs > 0) putOff.relayedMs += delayMs;
+    if (awaits !== null && putOff.relayedMs <= RELAY_MS && putOff.waitedMs < DELEGATE_MS_MAX) return;
+    this.#putOff = null;
+    this.#parts.pusher.pushSoon();
   }
 
   /** Ends the backoff. The peer is back, so its link may work again too. */
@@ -151,7 +176,7 @@ export class Schedule<Op> {
     if (this.#sinceSyncMs >= Math.max(isOverdue ? 0 : intervalMs, this.#backoffMs)) {
       return this.#sync(
         () => this.#awaitTick(periodMs),
-        this.#isUnconfirmed || !(this.#isDelegated || this.#wasPushed),
+        this.#isUnconfirmed || !this.#wasPushed,
       );
     }
     if (contact.works) pusher.pushIfOwed();
@@ -174,7 +199,8 @@ export class Schedule<Op> {
   get #wasPushed(): boolean {
     const { contact, pusher } = this.#parts;
     const pushedAt = contact.oneWay === 'in' ? contact.currentAt : contact.pushes ? pusher.pushedAt : null;
-    return pushedAt !== null && Math.abs(this.#now - pushedAt) < Math.min(this.#leastMs, this.#wokenMs);
+    const latelyMs = this.#isDelegated ? IDLE_PULL_MS_MAX : this.#leastMs;
+    return pushedAt !== null && Math.abs(this.#now - pushedAt) < Math.min(latelyMs, this.#wokenMs);
   }
 
   /** While the link fails, the interval is a third of the time since the first failure, so a short outage ends with a short delay. */
@@ -203,6 +229,7 @@ export class Schedule<Op> {
         this.#rejections = 0;
       }
       this.#sinceSyncMs += delayMs;
+      this.#pushIfRelayed(delayMs);
       this.#failingMs = contact.isFailing ? this.#failingMs + delayMs : 0;
       this.#tick(periodMs);
     });
@@ -221,7 +248,7 @@ export class Schedule<Op> {
       this.#pauseMs = mayPause ? Math.min(IDLE_FACTOR * (this.#now - begunAt), IDLE_MS_MAX) : 0;
       if (outcome.ok) {
         this.#rejections = 0;
-        if (wantsPush || (this.#isDelegated && isPushing)) pusher.pushSoon();
+        if (wantsPush || (this.#isDelegated && isPushing)) this.pushSoon();
       } else if (isRejection(outcome.error) && !steps.isRevoked(peer)) this.#rejections += 1;
       // A replica whose disk is full cannot pull, but may have the only copy of its writes.
       else if (outcome.error.code === 'ERR_STORAGE' && !hasAll()) pusher.pushSoon();

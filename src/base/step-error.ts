@@ -9,7 +9,7 @@ export const STEP_ADVICE: Readonly<Record<Step, string>> = {
   connection:
     'Check the address, that the server runs, and that no firewall blocks the port. If the network requires a proxy, set --proxy.',
   proxy: 'Check the address of the proxy, and that it allows this host and port.',
-  tls: 'Check the address and the certificates, and whether this network has a login page or a filter.',
+  tls: 'Check the address and the certificates, and whether this network has a login page, a filter or a low MTU (docs/operate/networks.md).',
   admission: 'Check the certificates, links and permissions on both sides.',
   transfer:
     'Check the network and the load of the server. If only large messages fail, lower the MTU (docs/operate/networks.md).',

@@ -35,32 +35,44 @@ export function connector(isSecure: boolean, signal?: AbortSignal, proxy?: HttpP
     const { timeout } = options;
     const address = { host: options.host as string, port: Number(options.port) };
     let timer: NodeJS.Timeout | undefined;
-    const end = (error: unknown, socket?: Socket): void => {
+    let socket: Socket | undefined;
+    let isOver = false;
+    const end = (error: unknown): void => {
+      if (isOver) return;
+      isOver = true;
       cancel();
       clearTimeout(timer);
       signal?.removeEventListener('abort', abort);
-      created(error as Error | null, socket as Socket);
+      if (error !== null) socket?.destroy();
+      created(error as Error | null, (error === null ? socket?.setTimeout(timeout ?? 0) : undefined) as Socket);
     };
     const abort = (): void => end(signal?.reason);
     const onStep = (step: Step): void => {
       clearTimeout(timer);
-      if (timeout === undefined || step !== 'connection') return;
-      timer = setTimeout(() => end(new DialError(address, step, 'the connection timed out')), timeout);
+      if (timeout === undefined || step === 'lookup' || step === 'proxy') return;
+      const why = `the ${step === 'tls' ? 'TLS handshake' : 'connection'} timed out`;
+      timer = setTimeout(() => end(new DialError(address, step, why)), timeout);
+    };
+    const secure = (carrier: Socket): void => {
+      const servername = serverNameOf(address.host);
+      const secured = connect({ ...(options as ConnectionOptions), servername, socket: carrier });
+      socket = secured;
+      noteCarrier(secured, carrier);
+      onStep('tls');
+      // A request refuses a socket that has unread bytes, as it has during a handshake.
+      secured.once('secureConnect', () => end(null));
+      secured.on('error', (cause) => end(new DialError(address, 'tls', tlsReasonOf(cause), { cause })));
     };
     const connected: Done<Socket> = (outcome) => {
       if (!outcome.ok) return end(outcome.error);
-      const carrier = outcome.value;
-      let socket = carrier;
+      socket = outcome.value;
+      if (!isSecure) return end(null);
       try {
-        const servername = serverNameOf(address.host);
-        if (isSecure) socket = connect({ ...(options as ConnectionOptions), servername, socket });
+        secure(socket);
       } catch (thrown) {
         // A key or a certificate is invalid.
-        socket.destroy();
-        return end(thrown);
+        end(thrown);
       }
-      if (isSecure) noteCarrier(socket, carrier);
-      end(null, socket.setTimeout(timeout ?? 0));
     };
     const cancel = dial(address, connected, { proxy, onStep });
     signal?.addEventListener('abort', abort);

@@ -8,7 +8,7 @@ import { type Done, fail, succeed } from '../base/outcome.js';
 import type { Step } from '../base/step-error.js';
 import { DESCRIPTORS, NO_DESCRIPTORS } from './descriptors.js';
 import { NEXT_ADDRESS_MS } from './limits.js';
-import { lookUp } from './lookup.js';
+import { forgetLookup, lookUp } from './lookup.js';
 import type { SecureDialer } from './secure-dialer.js';
 
 export interface TcpOptions {
@@ -54,6 +54,7 @@ export function dialTcp(address: Address, done: Done<Socket>, options: TcpOption
     if (next < addresses.length) return tryNext();
     if (attempts.size > 0) return;
     end();
+    forgetLookup(host);
     done(fail(new DialError(name, 'connection', [...reasons].join('; '), { cause })));
   };
   const tryNext = (): void => {
@@ -79,7 +80,9 @@ export function dialTcp(address: Address, done: Done<Socket>, options: TcpOption
       // Only one address goes through a handshake, which costs a slow link more than the connection.
       attempts.add(socket);
       secure.handshake(socket as TLSSocket, address, expects, (outcome) => {
-        if (attempts.delete(socket)) done(outcome);
+        if (!attempts.delete(socket)) return;
+        if (!outcome.ok) forgetLookup(host);
+        done(outcome);
       });
     });
   };

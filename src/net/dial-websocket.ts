@@ -6,7 +6,7 @@ import { carrierOf } from './carrier.js';
 import { connector, webProbeOf } from './dial-http.js';
 import { FRAGMENT_BYTES } from './limits.js';
 import type { HttpProxy } from './proxy.js';
-import { type Cuts, SilenceWatch } from './silence-watch.js';
+import { Cuts, SilenceWatch } from './silence-watch.js';
 
 export interface WebSocketRoute {
   readonly proxy: HttpProxy | undefined;
@@ -36,7 +36,7 @@ export class DialedWebSocket extends WebSocket {
     url: string | URL,
     protocols: readonly string[],
     options: ClientOptions,
-    { proxy, cuts }: WebSocketRoute,
+    { proxy, cuts }: WebSocketRoute = { proxy: undefined, cuts: new Cuts() },
   ) {
     const closed = new AbortController();
     const target = new URL(url);

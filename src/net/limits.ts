@@ -113,8 +113,8 @@ export const CONNECT_MS_MAX = 12_000;
  * tried. If that gets an answer, the silent one is closed after the third.
  */
 export const PING_AFTER_MS = 5_000;
-export const PROBE_AFTER_MS = 10_000;
-export const DEAD_AFTER_MS = 13_000;
+export const PROBE_AFTER_MS = 12_000;
+export const DEAD_AFTER_MS = 14_000;
 export const SILENCE_TICK_MS = 1_000;
 
 /** After so many such cuts without a large message in between, only the timeouts of calls apply, for the given time. */
@@ -124,6 +124,10 @@ export const CUTS_FORGOTTEN_MS = 300_000;
 /** The least silence that fails a call, as a multiple of its timeout: for a link, and in the middle of a large message. */
 export const LINK_PATIENCE = 10;
 export const TRANSFER_PATIENCE = 5;
+
+/** After a reply has taken this long, a link waits twice as long, for the given time. TCP then repeats a lost packet late. */
+export const QUEUED_REPLY_MS_MIN = 3_000;
+export const QUEUED_KEPT_MS = 120_000;
 
 /** A link measures its distance with up to so many pings, which delay its first call by at most this time. */
 export const DISTANCE_PINGS_MAX = 4;

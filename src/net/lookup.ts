@@ -37,6 +37,11 @@ export function lookUp(host: string, found: Found): () => void {
   return cancel;
 }
 
+/** Discards a kept answer that has led nowhere. A login page answers every name with its own address. */
+export function forgetLookup(host: string): void {
+  kept.delete(host);
+}
+
 /** True if the current or the last lookup of the host is known to be slow. */
 export function isLookupSlow(host: string): boolean {
   const since = running.get(host)?.since;

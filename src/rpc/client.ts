@@ -15,6 +15,8 @@ import {
   LARGE_REQUEST_BYTES_MIN,
   LINK_PATIENCE,
   LOOKUP_MS_MAX,
+  QUEUED_KEPT_MS,
+  QUEUED_REPLY_MS_MIN,
   QUICK_REPLY_MS_MAX,
   SERVED_CALLS_MAX,
   SILENCE_TICK_MS,
@@ -101,6 +103,8 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   #sequenceId = 0;
   #idsWrapped = false;
   #silentTimeouts = 0;
+  /** Until when the link counts as having a deep queue. */
+  #queuedUntil = 0;
   #timeout: AdaptiveTimeout;
   /** The bytes of the current request that the server has reported as received, and the sent bytes not yet reported. */
   readonly #arrival = { reported: 0, unreported: 0 };
@@ -330,7 +334,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   /** Updates the connection's round-trip time, and whether the server reports progress. */
   #learn(call: PendingCall, replyBytes: number): void {
     if (call.bytes + replyBytes >= LARGE_REQUEST_BYTES_MIN) this.#cuts.forget();
-    if (call.method.usesDeltas && !call.isLongPoll) this.#socket?.speed.exchanged(call.bytes + replyBytes, call.sentAt);
+    if (call.method.usesDeltas && !call.isLongPoll) this.#learnOfLink(call.bytes + replyBytes, call.sentAt);
     this.#reportsProgress = (this.#header.flags & REPORTS_PROGRESS) !== 0;
     if (call.method.name === 'importBatch') this.#timeout.pushed(performance.now());
     if (call.bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(-1, -call.bytes);
@@ -339,6 +343,12 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
       this.#timeout.answered(now, call.sentAt, call.isAlone);
       if (now - call.sentAt <= QUICK_REPLY_MS_MAX) this.#socket?.noteQuickReply();
     }
+  }
+
+  #learnOfLink(bytes: number, sentAt: number): void {
+    const now = performance.now();
+    this.#socket?.speed.exchanged(bytes, sentAt);
+    if (now - sentAt >= QUEUED_REPLY_MS_MIN) this.#queuedUntil = now + QUEUED_KEPT_MS;
   }
 
   #countLarge(calls: number, bytes: number): void {
@@ -360,7 +370,8 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     if (step === 'connection')
       return this.#timeout.deadlineOf({ ...call, sentAt: Math.max(call.sentAt, stepSince) }, 0, false);
     if (call.isLongPoll || !(call.isOfLink || this.#timeout.isMoving)) return deadline;
-    const patience = call.isOfLink ? LINK_PATIENCE : TRANSFER_PATIENCE;
+    const ofLink = performance.now() < this.#queuedUntil ? 2 * LINK_PATIENCE : LINK_PATIENCE;
+    const patience = call.isOfLink ? ofLink : TRANSFER_PATIENCE;
     return Math.max(deadline, this.#timeout.idleFrom(call.sentAt) + patience * call.timeoutMs);
   }
 

@@ -1,3 +1,4 @@
+import type { BaristaError } from '../../base/errors.js';
 import { describeStepFailure, StepError } from '../../base/step-error.js';
 import { dialedFetch, type HttpRequest, webFailureOf } from '../../net/dial-http.js';
 import { DialedWebSocket } from '../../net/dial-websocket.js';
@@ -10,6 +11,7 @@ import { ZLIB_DEFLATE } from '../../net/zlib-deflate.js';
 import { MESSAGE_BYTES_MAX } from '../protocol/limits.js';
 import type { Dial } from '../protocol/messages.js';
 import { dialWith } from '../transport.js';
+import { WatchedPolls } from './watched-polls.js';
 
 /** The messages that a server owes a device. Only meanwhile is the connection watched, so an idle one costs nothing. */
 class Owed {
@@ -19,6 +21,10 @@ class Owed {
 
   get isAny(): boolean {
     return this.#replies > 0 || this.#isDownloading;
+  }
+
+  get isReply(): boolean {
+    return this.#replies > 0;
   }
 
   sent(text: string): void {
@@ -84,17 +90,35 @@ export function dialThrough(proxy: HttpProxy | undefined): Dial {
     }
   }
 
-  const dial = dialWith(DeviceSocket, fetchThrough(proxy), ZLIB_DEFLATE);
+  const fetch = fetchThrough(proxy);
+  /** Of the current channel. */
+  let polls: WatchedPolls;
+  const dial = dialWith(DeviceSocket, (url, init) => polls.fetch(url, init, () => fetch(url, init)), ZLIB_DEFLATE);
   return (server, events) => {
     owed.clear();
     const message = (text: string): void => {
       owed.received(text);
       events.message(text);
     };
-    const channel = dial(server, { message, closed: (error) => events.closed(error) });
+    const closed = (error: BaristaError): void => {
+      close();
+      events.closed(error);
+    };
+    const dead = (silentMs: number): void => {
+      const text = `no data received for ${silentMs} ms`;
+      closed(new StepError('transfer', 'ERR_CONN', `${server}: ${describeStepFailure({ step: 'transfer', text })}`));
+    };
+    const close = (): void => {
+      own.stop();
+      channel.close();
+    };
+    const own = new WatchedPolls({ ...route, server, awaitsReply: () => owed.isReply, dead });
+    polls = own;
+    const channel = dial(server, { message, closed });
     const lookupMs = (): number => (proxy === undefined && isLookupSlow(new URL(server).hostname) ? LOOKUP_MS_MAX : 0);
     return {
       ...channel,
+      close,
       graceMs: () => (channel.graceMs?.() ?? 0) + lookupMs(),
       send: (text) => {
         owed.sent(text);

@@ -1,5 +1,6 @@
 import type { Origin } from '../../../base/ids.js';
 import { type Done, succeed } from '../../../base/outcome.js';
+import { isUnreachable } from '../../../base/retry/failures.js';
 import { GUESS_BYTES_MAX, guessedRequest, guessOf } from '../../core/anti-entropy/push-guess.js';
 import type { GuessedBatch, ImportReply } from '../../core/messages/bundle.js';
 import type { PullRequest } from '../../core/messages/messages.js';
@@ -60,11 +61,13 @@ export class Pusher<Op> {
     this.#isOwed = false;
     if (!contact.pushes) return done(succeed(undefined));
     this.#next = [];
+    const begunAt = clock.now();
     this.#guess(mayGuess, (guess) =>
       this.#send(guess, (outcome) => {
         const next = this.#next ?? [];
         this.#next = null;
-        this.#pushedAt = clock.now();
+        // A push that a dead connection has held up need not wait again.
+        this.#pushedAt = !outcome.ok && isUnreachable(outcome.error.code) ? begunAt : clock.now();
         if (!outcome.ok) this.#asked = null;
         contact.pushEnded(outcome);
         done(outcome);

@@ -1,0 +1,95 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, test } from 'vitest';
+import { AT_DEPOT, AT_TILL, hasWorld, OFFICE, PATIENCE, printed, program, salesAt, sell, World } from './world.js';
+
+const WEB = '--web 443 --web-allow-host depot.example.com --web-tls-cert fullchain.pem --web-tls-key privkey.pem';
+
+/** Each starts a transfer of so many sales through the router, and returns a count of those that have arrived. */
+const TRANSFERS = {
+  async 'an upload'(world, sales, peer) {
+    await world.startDepot(`${WEB} --web-links`);
+    await world.startTill(peer);
+    await world.expectSync('1');
+    await sell(world.till, AT_TILL, sales);
+    return salesAt(world.office, AT_DEPOT);
+  },
+  'an upload to a wss:// address': (world, sales) =>
+    TRANSFERS['an upload'](world, sales, '--peer depot=wss://depot.example.com'),
+  async 'a download'(world, sales) {
+    await world.startDepot();
+    await world.startTill();
+    await world.expectSync('1');
+    await sell(world.office, AT_DEPOT, sales);
+    return salesAt(world.till, AT_TILL);
+  },
+  async 'a site of a hub'(world, sales) {
+    const { options, count } = await world.startHub();
+    await world.startTill(options);
+    await sell(world.till, AT_TILL, sales);
+    return count;
+  },
+  async 'a device'(world, sales) {
+    await world.startDepot(`${WEB} --web-open`);
+    world.till.spawn(`exec ${program('device', { servers: ['https://depot.example.com'], sales })}`);
+    return salesAt(world.office, AT_DEPOT);
+  },
+  async 'a device that polls'(world, sales) {
+    await world.startDepot('--web 7080 --web-open');
+    await world.startNginx(
+      printed('proxy_set_header')
+        .replace('/link', '/')
+        .replaceAll(/proxy_set_header.*/g, ''),
+    );
+    world.till.spawn(`exec ${program('device', { servers: ['https://depot.example.com'], sales })}`);
+    return salesAt(world.office, AT_DEPOT);
+  },
+};
+
+async function transfer(name, sales, rate, queue) {
+  const world = await World.start();
+  await world.certifyOffice();
+  world.limit(rate, queue);
+  return { world, arrived: await TRANSFERS[name](world, sales) };
+}
+
+describe.skipIf(!hasWorld).each(Object.keys(TRANSFERS))('%s', (name) => {
+  test('continues within 20 seconds when the Wi-Fi falls silent, and again when the address changes', async () => {
+    const { world, arrived } = await transfer(name, 4_000, '1mbit');
+    const changes = [
+      () => {
+        world.filter('iifname wifi drop');
+        world.filter('oifname wifi drop');
+        world.till.configure('ip route replace default via 10.64.0.1');
+      },
+      () => world.till.setAddress('10.64.0.8/24', { device: 'eth1', gateway: '10.64.0.1' }),
+    ];
+    for (const change of changes) {
+      await expect.poll(arrived, PATIENCE).toBeGreaterThan((await arrived()) + 300);
+      change();
+      const changedAt = Date.now();
+      await sleep(1_500);
+      const before = await arrived();
+      await expect.poll(arrived, PATIENCE).toBeGreaterThan(before);
+      console.log(`${name} continued after ${Date.now() - changedAt} ms`);
+      expect(Date.now() - changedAt).toBeLessThan(20_000);
+    }
+  });
+
+  // The connections of polls come and go.
+  test.skipIf(name.endsWith('polls'))(
+    'keeps its connection while another program fills a queue of 8 seconds',
+    async () => {
+      const { world, arrived } = await transfer(name, 2_500, '256kbit', '30s');
+      await world.office.serve(program('sink'));
+      await expect.poll(arrived, PATIENCE).toBeGreaterThan(100);
+      const before = await world.openConnections();
+      for (let round = 0; round < 3; round++) {
+        await world.till.run(program('burst', { host: OFFICE, bytes: 245_000 }));
+        expect(Number(await world.till.run(program('roundTrip', { host: OFFICE })))).toBeGreaterThan(6_000);
+        await sleep(3_000);
+      }
+      await expect.poll(arrived, PATIENCE).toBeGreaterThan((await arrived()) + 100);
+      expect(await world.openConnections()).toEqual(expect.arrayContaining(before));
+    },
+  );
+});

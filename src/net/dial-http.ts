@@ -23,6 +23,9 @@ import { closeProbe, type Probe, probeOf } from './silence-watch.js';
 /** The option `createConnection` of a request. */
 type Connector = NonNullable<ClientRequestArgs['createConnection']>;
 
+/** The errors that have ended a handshake. Callers get them unchanged, with the codes of Node.js. */
+const OF_HANDSHAKES = new WeakSet<object>();
+
 /** How long an idle connection is kept. */
 const IDLE_MS = 4_000;
 
@@ -61,7 +64,10 @@ export function connector(isSecure: boolean, signal?: AbortSignal, proxy?: HttpP
       onStep('tls');
       // A request refuses a socket that has unread bytes, as it has during a handshake.
       secured.once('secureConnect', () => end(null));
-      secured.on('error', (cause) => end(new DialError(address, 'tls', tlsReasonOf(cause), { cause })));
+      secured.on('error', (cause) => {
+        if (!isOver) OF_HANDSHAKES.add(cause);
+        end(cause);
+      });
     };
     const connected: Done<Socket> = (outcome) => {
       if (!outcome.ok) return end(outcome.error);
@@ -105,6 +111,7 @@ export function webFailureOf(thrown: unknown): { readonly step: Step; readonly w
 
 function stepOfSystemError(cause: unknown): Step {
   const [code, syscall] = [systemCodeOf(cause), isError(cause) && 'syscall' in cause ? cause.syscall : null];
+  if (OF_HANDSHAKES.has(cause as object)) return 'tls';
   if (syscall === 'getaddrinfo') return 'lookup';
   if (syscall === 'connect' || cause instanceof AggregateError || code === 'UND_ERR_CONNECT_TIMEOUT')
     return 'connection';

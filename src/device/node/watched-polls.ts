@@ -56,7 +56,8 @@ export class WatchedPolls {
   }
 
   async #upload(length: number, send: () => Promise<Response>): Promise<Response> {
-    const [since, last] = [performance.now(), this.#lastUpload];
+    const since = performance.now();
+    const last = this.#lastUpload;
     const byLast = last.length === 0 ? Number.POSITIVE_INFINITY : last.ms * Math.max(1, length / last.length);
     this.#uploadMs = Math.min(byLast, length / SLOWEST_BYTES_PER_MS);
     this.#watch.start();

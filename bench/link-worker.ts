@@ -3,7 +3,7 @@ import { countKeys, keyOf, randomText } from './load.js';
 import { loadPouch, servePouch } from './pouch.js';
 import { serveWorker } from './worker.js';
 
-/** A request to a process of `links.ts`: a device, or a PouchDB at either end. Each answers with a number. */
+/** A request to a process of `link-stories.ts`: a device, or a PouchDB at either end. Each answers with a number. */
 export type LinkAsk =
   /** Answers with the port. */
   | { readonly kind: 'serve'; readonly path: string; readonly keys: number; readonly valueBytes: number }

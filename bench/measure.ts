@@ -26,6 +26,12 @@ export interface Row {
   readonly saleBytes?: string;
 }
 
+/** A row of a table that compares cases with each other. `cells` has its columns by their headings. */
+export interface CaseRow {
+  readonly measure: string;
+  readonly cells: Readonly<Record<string, string>>;
+}
+
 const HEADINGS: Required<Row> = {
   measure: 'Measure',
   barista: 'Barista',
@@ -44,7 +50,10 @@ const HEADINGS: Required<Row> = {
 };
 
 /** The headings and the cells of a table, without the columns that no row has. */
-export function cellsOf(rows: readonly Partial<Row>[]): readonly (readonly string[])[] {
+export function cellsOf(table: readonly (Partial<Row> | CaseRow)[]): readonly (readonly string[])[] {
+  const cases = table.filter((row) => 'cells' in row).map(({ measure, cells }) => ({ Measure: measure, ...cells }));
+  if (cases[0] !== undefined) return [Object.keys(cases[0]), ...cases.map((row) => Object.values(row))];
+  const rows = table as readonly Partial<Row>[];
   const columns = (Object.keys(HEADINGS) as (keyof Row)[]).filter((it) => rows.some((row) => row[it] !== undefined));
   return [HEADINGS, ...rows].map((row) => columns.map((column) => row[column] ?? ''));
 }
@@ -114,7 +123,7 @@ export async function seconds(work: () => Promise<void>): Promise<number> {
   return Number(process.hrtime.bigint() - start) / 1e9;
 }
 
-export function printRows(rows: readonly Partial<Row>[]): void {
+export function printRows(rows: readonly (Partial<Row> | CaseRow)[]): void {
   const all = cellsOf(rows);
   const width = (column: number): number => Math.max(...all.map((row) => row[column]?.length ?? 0));
   for (const row of all) {
@@ -123,10 +132,10 @@ export function printRows(rows: readonly Partial<Row>[]): void {
   }
 }
 
-const quickRows: Partial<Row>[] = [];
+const quickRows: (Partial<Row> | CaseRow)[] = [];
 
 /** Prints the rows and saves them. Those of a quick run are saved together, by `saveQuick`. */
-export function report(name: string, rows: readonly Partial<Row>[]): void {
+export function report(name: string, rows: readonly (Partial<Row> | CaseRow)[]): void {
   printRows(rows);
   if (IS_QUICK) quickRows.push(...rows.map((row) => ({ ...row, measure: `${name}: ${row.measure}` })));
   else if (SELECTED === undefined) save(name, rows);
@@ -137,7 +146,7 @@ export function saveQuick(): void {
 }
 
 /** Saves the rows with the date and the machine in bench/results/. */
-function save(name: string, rows: readonly Partial<Row>[]): void {
+function save(name: string, rows: readonly (Partial<Row> | CaseRow)[]): void {
   const load = LOAD > IDLE_LOAD_MAX ? `, shared with other work (load average ${LOAD.toFixed(1)})` : '';
   const machine = `${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, ${type()} ${release()}, Node ${process.version}${load}`;
   const folder = fileURLToPath(new URL('../../bench/results/', import.meta.url));

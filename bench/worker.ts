@@ -9,8 +9,12 @@ export interface Worker<Ask, Answer> {
 }
 
 /** `file` calls `serveWorker` when it is run. */
-export function startWorker<Ask, Answer>(file: string, flags: readonly string[] = []): Worker<Ask, Answer> {
-  const child = minded(fork(file, [], { execArgv: [...flags], serialization: 'advanced' }));
+export function startWorker<Ask, Answer>(
+  file: string,
+  flags: readonly string[] = [],
+  execPath = process.execPath,
+): Worker<Ask, Answer> {
+  const child = minded(fork(file, [], { execPath, execArgv: [...flags], serialization: 'advanced' }));
   return {
     ask: (question) =>
       new Promise((resolve, reject) => {

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { cellsOf, type Row } from './measure.js';
+import { type CaseRow, cellsOf, type Row } from './measure.js';
 
 /*
  * `npm run bench -- document` writes the stored results into the pages, each between a comment that names it and the
@@ -72,9 +72,9 @@ function throughput(quick: Result): string {
 
 /** The README's share of a link. */
 function linkShare({ rows }: Result): string {
-  const row = rows.find(({ measure }) => measure === '250 kB/s, log, fresh');
+  const row = (rows as readonly unknown[] as readonly CaseRow[]).find(({ measure }) => measure === '250 kB/s, log');
   if (row === undefined) throw new Error('there is no result for a satellite link');
-  return `${Math.round(100 * Number(row.barista))}%`;
+  return `${Math.round(100 * Number(row.cells['Fresh']))}%`;
 }
 
 /** The README's cost of a trickle. */
@@ -108,6 +108,6 @@ function rewrite(page: string, begin: string, render: (result: Result) => string
 for (const page of ['bench/README.md', 'docs/PERFORMANCE.md']) rewrite(page, '<!-- bench ([\\w-]+) -->\\n', tableOf);
 rewrite('docs/start/scaling.md', '<!-- cores (hub-mix) -->\\n', hubCores);
 rewrite('docs/PERFORMANCE.md', '<!-- headlines -->\\n', headlines);
-rewrite('README.md', '<!-- share (links) -->', linkShare);
+rewrite('README.md', '<!-- share (link-stories) -->', linkShare);
 rewrite('README.md', '<!-- throughput -->', throughput);
 rewrite('README.md', '<!-- trickle (traffic) -->', trickleCost);

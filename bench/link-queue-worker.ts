@@ -61,11 +61,13 @@ async function serve(number: number, sender: Sender): Promise<string> {
   else {
     const web = { listen: `${at}:${PORTS.web}`, open: true };
     const replica = await openReplica({ id: 'office', listen: `${at}:${PORTS.replica}`, web });
+    const values = replica.session().collection('', binary);
+    let found = 0;
     counters.set(number, async () => {
       const { writes, links } = await replica.status();
-      // A device's push adds a write for its mark, so its keys are counted.
-      const keys =
-        sender === 'device' ? (await replica.session().collection('', binary).scan().toArray()).length : writes;
+      // A device's writes share the log with its marks, so its keys are counted. They arrive in order.
+      while (sender === 'device' && (await values.get(keyOf(found))) !== undefined) found += 1;
+      const keys = sender === 'device' ? found : writes;
       return Math.max(keys, links[0]?.progress?.done ?? 0) * (KEY_BYTES + VALUE_BYTES);
     });
   }

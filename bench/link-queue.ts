@@ -22,6 +22,7 @@ const SENDERS: readonly Sender[] = [
 ];
 const QUEUE_SECONDS = 2;
 const [WARM_UP_SECONDS, MEASURED_SECONDS] = [15, 40];
+const POLL_MS = 400;
 const WORKER = fileURLToPath(new URL('link-queue-worker.js', import.meta.url));
 
 const spaces: string[] = [];
@@ -68,28 +69,34 @@ async function measure(): Promise<readonly CaseRow[]> {
     ip(`netns exec ${modem} tc qdisc add dev wan${number} root tbf ${queue}`);
     const token = `${await office.ask({ kind: 'serve', number, sender })}`;
     const shop = workerIn(space);
-    const bytes = 1.2 * (WARM_UP_SECONDS + MEASURED_SECONDS) * bytesPerSecond;
+    const bytes = 1.5 * (WARM_UP_SECONDS + MEASURED_SECONDS) * bytesPerSecond;
     await shop.ask({ kind: 'fill', number, sender, token, bytes, dataDir: freshPath('shop') });
     shops.push({ name, number, bytesPerSecond, shop });
   }
 
   await Promise.all(shops.map(({ shop }) => shop.ask({ kind: 'send' })));
   await sleep(1_000 * WARM_UP_SECONDS);
-  const arrived = async (): Promise<readonly number[]> => {
-    const counts: number[] = [];
-    for (const [number] of cases.entries()) counts.push(Number(await office.ask({ kind: 'count', number })));
-    return counts;
-  };
-  const [before, begunAt] = [await arrived(), performance.now()];
-  const delays = await Promise.all(shops.map(({ shop }) => shop.ask({ kind: 'ping', seconds: MEASURED_SECONDS })));
-  const [after, seconds] = [await arrived(), (performance.now() - begunAt) / 1_000];
+  // Keys arrive in steps, so a rate is measured from the first step to the last.
+  const steps = cases.map((): { readonly at: number; readonly bytes: number }[] => []);
+  const pinged = Promise.all(shops.map(({ shop }) => shop.ask({ kind: 'ping', seconds: MEASURED_SECONDS })));
+  for (const endAt = performance.now() + 1_000 * MEASURED_SECONDS; performance.now() < endAt; await sleep(POLL_MS)) {
+    for (const [number, seen] of steps.entries()) {
+      const bytes = Number(await office.ask({ kind: 'count', number }));
+      if (bytes !== seen.at(-1)?.bytes) seen.push({ at: performance.now(), bytes });
+    }
+  }
+  const delays = await pinged;
+  const rates = steps.map(([, first, ...later]) => {
+    const last = later.at(-1);
+    return first === undefined || last === undefined ? 0 : (1_000 * (last.bytes - first.bytes)) / (last.at - first.at);
+  });
   for (const { shop } of shops) shop.end();
   await office.ask({ kind: 'close' });
   return shops.map(({ name, number, bytesPerSecond }) => ({
     measure: name,
     cells: {
       "Other program's round trip": `${Math.round(Number(delays[number])).toLocaleString('en')} ms`,
-      'Share of the link': (((after[number] ?? 0) - (before[number] ?? 0)) / seconds / bytesPerSecond).toFixed(2),
+      'Share of the link': ((rates[number] ?? 0) / bytesPerSecond).toFixed(2),
     },
   }));
 }

@@ -27,6 +27,7 @@ const NEEDS: Needs = {
   network: ['redis-server', 'etcd', 'etcd3'],
   catchup: ['pouchdb-adapter-leveldb', 'yjs', 'loro-crdt', '@automerge/automerge'],
   links: ['pouchdb-adapter-leveldb', 'pouchdb-adapter-http'],
+  'link-stories': ['pouchdb-adapter-leveldb', 'pouchdb-adapter-http'],
   traffic: ['mosquitto', 'pouchdb-adapter-leveldb', 'pouchdb-adapter-http'],
   growth: ['yjs', 'loro-crdt', '@automerge/automerge'],
   opening: ['better-sqlite3'],

@@ -29,7 +29,17 @@ const BENCHES = [
 ];
 
 /** Run only when named, because they take many minutes and gigabytes, or measure nothing. */
-const BY_NAME = ['limited', 'links', 'one-key', 'sustained', 'traffic', 'document'];
+const BY_NAME = [
+  'limited',
+  'links',
+  'link-grid',
+  'link-queue',
+  'link-stories',
+  'one-key',
+  'sustained',
+  'traffic',
+  'document',
+];
 
 /** The major version of Node.js on which the figures of the manual are measured. */
 const PUBLISHED_NODE = 24;

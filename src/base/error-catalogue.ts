@@ -363,6 +363,7 @@ export const REASONS = {
     '`ERR_OUTCOME`: a group no longer remembers whether it has executed the write. It does not execute a retry, so read the data.',
   'limit-reached':
     '`ERR_OVERLOADED`: the limit on databases or links is reached. Retrying does not help until one is removed.',
+  paused: '`ERR_NOT_LINKED`: an operator has paused the link, with `barista throttle`.',
   locked: '`ERR_SQL_BUSY`: a transaction of another process holds the write lock.',
   'locked-by-caller': '`ERR_SQL_BUSY`: a transaction of the calling process holds the write lock.',
   'closed-by-caller': '`ERR_CLOSED`: the program closed its own client or replica.',

@@ -78,6 +78,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'invite',
     'link',
     'unlink',
+    'throttle',
     'retire',
     'verify',
     'compact',

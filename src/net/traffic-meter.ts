@@ -1,6 +1,8 @@
 import type { Socket } from 'node:net';
+import type { LinkLimit } from '../base/flow/link-limit.js';
 import type { Traffic } from '../base/traffic.js';
 import { carrierOf } from './carrier.js';
+import { limitWrites } from './limited-writes.js';
 
 /** The payload of a full TCP segment on Ethernet, and the size of its TCP and IPv4 headers. */
 const SEGMENT_BYTES = 1_448;
@@ -22,10 +24,23 @@ interface Handle {
 export class TrafficMeter {
   #sent = 0;
   #received = 0;
-  readonly #open = new Set<() => void>();
+  readonly #open = new Map<Socket, () => void>();
+  #limit: LinkLimit | null = null;
+
+  get limit(): LinkLimit | null {
+    return this.#limit;
+  }
+
+  /** Applies an operator's limit to the present and future connections. Call it again after each change. */
+  limitBy(limit: LinkLimit): void {
+    // What has arrived before does not count against it.
+    for (const count of this.#open.values()) count();
+    this.#limit = limit;
+    for (const socket of this.#open.keys()) this.#applyLimit(socket);
+  }
 
   get traffic(): Traffic {
-    for (const count of this.#open) count();
+    for (const count of this.#open.values()) count();
     return { sentBytes: Math.round(this.#sent), receivedBytes: Math.round(this.#received) };
   }
 
@@ -43,15 +58,24 @@ export class TrafficMeter {
     };
     this.#sent += CONNECTION_BYTES;
     this.#received += CONNECTION_BYTES;
-    this.#open.add(count);
-    socket.once('close', () => this.#open.delete(count));
+    this.#open.set(socket, count);
+    this.#applyLimit(socket);
+    socket.once('close', () => this.#open.delete(socket));
     count();
     return count;
+  }
+
+  #applyLimit(socket: Socket): void {
+    const limit = this.#limit;
+    if (limit === null) return;
+    limit.isMetered = true;
+    if (limit.throttle.bytesPerSecond !== null) limitWrites(socket, limit);
   }
 
   #add(sent: number, received: number): void {
     const [out, back] = [Math.ceil(sent / SEGMENT_BYTES), Math.ceil(received / SEGMENT_BYTES)];
     this.#sent += sent + HEADER_BYTES * (out + back / 2);
     this.#received += received + HEADER_BYTES * (back + out / 2);
+    this.#limit?.receiving.take(received + HEADER_BYTES * back);
   }
 }

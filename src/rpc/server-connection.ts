@@ -612,7 +612,8 @@ function served(method: Method<unknown, unknown>, answer: Answer, metrics: Metri
         metrics?.completed(method.name, refused, since);
         return;
       }
-      const from = method.usesDeltas ? (request as { readonly from?: Origin }).from : undefined;
+      const isOfLink = method.usesDeltas || method.call === 'readAttachment';
+      const from = isOfLink ? (request as { readonly from?: Origin }).from : undefined;
       if (from !== undefined) replier.calledBy(from);
       const call = { sequenceId, inflates: reader.senderInflates, rows };
       let answered = false;

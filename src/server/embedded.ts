@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { type Address, parseAddress, parseRemoteAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
+import type { ThrottleOptions } from '../base/flow/link-limit.js';
 import { type Origin, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import { RETRY_WINDOW_MS_DEFAULT } from '../base/limits.js';
 import { type Log, SILENT_LOG } from '../base/log.js';
@@ -33,6 +34,7 @@ import type { DropOptions, Dropped } from './drop-archived.js';
 import type { Invitation } from './invitation/file.js';
 import { ReplicaSource } from './query-source.js';
 import { type RunningReplica, startReplica } from './replica.js';
+import { throttleOf, throttlesOf } from './throttle-options.js';
 import type { DeviceServer, HttpServer, ServeDevicesOptions, WebOptions } from './web/api.js';
 import type { WebPortOptions } from './web/options.js';
 
@@ -65,6 +67,11 @@ export interface OpenOptions {
    * NO_PROXY. Hosts on the local network are reached directly. Default: none.
    */
   readonly proxy?: string | undefined;
+  /**
+   * Limits or pauses the links to these replicas, by their IDs: `{ office: { bytesPerSecond: 20_000 } }`. At each start it
+   * replaces what `throttle` has stored for the same field. Default: none.
+   */
+  readonly throttle?: Readonly<Record<string, ThrottleOptions>> | undefined;
   /** The name of the cluster. Replicas sync only within one cluster. Default: "default". */
   readonly cluster?: string;
   /** Which replica id wins when accept times are equal. Must be the same in the whole cluster. Default: higher. */
@@ -148,6 +155,8 @@ export interface OpenOptions {
   readonly hubToken?: string;
   /** The CA of the workers' certificates, as a file path or a PEM string. Default: the system's CAs. */
   readonly hubCa?: string;
+  /** Limits or pauses the link to the hub, like `throttle`. Default: none. */
+  readonly hubThrottle?: ThrottleOptions | undefined;
   /** Merge procedures to register at startup. */
   readonly procedures?: readonly AnyProcedure[];
   /**
@@ -197,6 +206,8 @@ const OPEN_OPTIONS: OptionNames<OpenOptions & JoinOptions> = {
   hub: true,
   hubToken: true,
   hubCa: true,
+  throttle: true,
+  hubThrottle: true,
   procedures: true,
   log: true,
 };
@@ -229,6 +240,13 @@ export interface EmbeddedReplica extends LocalSessions, Bundles, AsyncDisposable
    * itself. A missing link is not an error.
    */
   unlink(id: string): Promise<void>;
+  /**
+   * Limits the rate of the link to the replica `id`, or pauses it, like `barista throttle`. It takes effect at once, in both
+   * directions, and is stored in the data directory. Rejects with ERR_NOT_LINKED if there is no such link.
+   */
+  throttle(id: string, options: ThrottleOptions): Promise<void>;
+  /** Does the same for the link to the hub. Requires `hub`. */
+  throttleHub(options: ThrottleOptions): Promise<void>;
   /**
    * Deletes the keys of a range whose present values the hub has and archives, like `barista drop`. Requires `hub`.
    * Rejects if the hub is unreachable, or with ERR_HUB if it does not archive a key. It is safe to call it again.
@@ -341,6 +359,7 @@ export async function embed(
     peers: peers.map((address) => ({ address, id: null })),
     advertised,
     proxy: HttpProxy.of(options.proxy),
+    throttles: throttlesOf(options),
     hasMaster: false,
     tls: options.tls ?? null,
     discover: options.discover === true,
@@ -403,6 +422,16 @@ class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
   async unlink(id: string): Promise<void> {
     const peer = peerIdOf(id);
     return this.#changeLinks('unlink', (done) => this.#replica.service.unlink({ peer }, done));
+  }
+
+  async throttle(id: string, options: ThrottleOptions): Promise<void> {
+    const request = throttleOf(peerIdOf(id), options);
+    return this.#changeLinks('throttle', (done) => this.#replica.service.throttle(request, done));
+  }
+
+  async throttleHub(options: ThrottleOptions): Promise<void> {
+    const request = throttleOf(null, options);
+    return this.#changeLinks('throttle', (done) => this.#replica.service.throttle(request, done));
   }
 
   /** It counts as a write, so that `close` waits for it. A link that was made afterwards would never be closed. */

@@ -1,5 +1,6 @@
 /** `import { openReplica } from 'barista'`: a replica embedded in the calling program. */
 export type { Address } from '../base/address.js';
+export type { Throttle, ThrottleOptions } from '../base/flow/link-limit.js';
 export type { Origin, ReplicaId } from '../base/ids.js';
 export type { Log, LogFields } from '../base/log.js';
 export type { Grants } from '../base/principal.js';

@@ -121,7 +121,7 @@ async function openParts(assembly: Assembly): Promise<RunningReplica> {
     const permissions = store.control === null ? undefined : sitePermissions(store.control);
     const { uplink, link, drops } = connectToHub(
       { ...options.hub, proxy: options.proxy },
-      { driver, certificates, permissions, log: options.log },
+      { driver, certificates, permissions, limit: store.limits.hub, log: options.log },
     );
     opened.uplink = assembly.add(uplink);
     opened.drops = assembly.add(drops);

@@ -38,6 +38,7 @@ function lagOfReplica(node: ReplicaNode, peer: ReplicaNode, network: Network): L
   const link = own.driver.linkTo(peer.id);
   // A replica that has removed its link refuses the pulls of the other.
   if (link === undefined || theirs.driver.linkTo(node.id) === undefined) return null;
+  if (link.contact.refusal !== null || theirs.driver.linkTo(node.id)?.contact.refusal !== null) return null;
   const { core } = own.driver.feeds;
   const seen = theirs.driver.feeds.core.seen();
   const reason = link.contact.lastError === null ? '' : ` (${link.contact.lastError})`;

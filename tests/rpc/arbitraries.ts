@@ -477,6 +477,11 @@ const errorCode = fc.constantFrom(...ERROR_CODES);
 const message = fc.string({ unit: 'grapheme' });
 
 export const linkRequest = fc.record({ peer: replicaId, address, incarnation: orNull(fromOne) });
+export const throttleRequest = fc.record(
+  { peer: fc.option(replicaId), bytesPerSecond: fc.option(fc.integer({ min: 1 })), paused: fc.boolean() },
+  { requiredKeys: ['peer'] },
+);
+
 export const unlinkRequest = fc.record({ peer: replicaId });
 export const retireRequest = fc.record({ id: replicaId });
 export const clockRepair = fc.record({ errorMs: time, isSkipped: fc.boolean() });

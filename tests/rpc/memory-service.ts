@@ -156,6 +156,7 @@ export function memoryService(overrides: Partial<KvService> = {}): KvService {
       });
       done(succeed(undefined));
     },
+    throttle: (_request, done) => done(succeed(undefined)),
     unlink: ({ peer }, done) => {
       links.delete(peer);
       done(succeed(undefined));

@@ -52,6 +52,7 @@ export const MESSAGES: readonly MessageCase[] = [
   messageCase(admin.empty, arbitrary.nothing),
   messageCase(admin.statusReply, arbitrary.status),
   messageCase(admin.linkRequest, arbitrary.linkRequest),
+  messageCase(admin.throttleRequest, arbitrary.throttleRequest),
   messageCase(admin.unlinkRequest, arbitrary.unlinkRequest),
   messageCase(admin.retireRequest, arbitrary.retireRequest),
   messageCase(admin.clockRepair, arbitrary.clockRepair),

@@ -136,6 +136,7 @@ export const CALLS = [
     method: METHODS.link,
     frame: callFrame(METHODS.link, { peer, address: { host: 'h', port: 1 }, incarnation: 1 }),
   },
+  { name: 'throttle', method: METHODS.throttle, frame: callFrame(METHODS.throttle, { peer, bytesPerSecond: 2_000 }) },
   { name: 'unlink', method: METHODS.unlink, frame: callFrame(METHODS.unlink, { peer }) },
   {
     name: 'stabilize',

@@ -18,6 +18,8 @@ const GAIN_MIN = 1.2;
 const GAIN_MAX = 3;
 /** The fewest arrivals by which the link is judged, so that one late piece changes nothing. */
 const SAMPLES_MIN = 3;
+/** Arrivals are bursty if this share of so many is bunched. Longer delays do not count: TCP's recovery from a loss has them. */
+const BURSTS = { share: 0.4, samples: 16, delayMsMax: 500 };
 /** The part of a round trip over which the pieces of a window are sent. */
 const SPREAD = 0.75;
 /** Pieces that would be sent within this time of each other are sent together. */
@@ -48,8 +50,6 @@ interface Sample {
   readonly flight: number;
   readonly bytes: number;
   readonly askedBytes: number;
-  /** True if it arrived in a burst with its predecessor. A slow link would have kept them apart. */
-  readonly isBunched: boolean;
 }
 
 /** Decides the size and the time of the pieces in one direction of a link. Times are milliseconds on the caller's clock. */
@@ -64,6 +64,8 @@ export class Flow {
   #samples: Sample[] = [];
   /** The ratio of the pieces' real size to the requested one. */
   #fill = 1;
+  /** The share of the recent pieces that arrived right after another. A slow link would have kept them apart. */
+  #bunched = 0;
   #gain = GAIN_MAX;
   #gainedAt = 0;
   #isGrowing = true;
@@ -151,12 +153,13 @@ export class Flow {
     const flight = this.#delivered - before;
     const gapMs = now - (this.#samples.at(-1)?.at ?? Number.NEGATIVE_INFINITY);
     const isBunched = flight > bytes && 2 * gapMs < (tookMs * bytes) / flight;
+    this.#bunched += (Number(isBunched && tookMs < this.#base.ms + BURSTS.delayMsMax) - this.#bunched) / BURSTS.samples;
     // A large piece that had the link to itself shows all there is to know.
     const kept = flight === bytes && 2 * bytes > this.#window ? 0 : SAMPLES_MIN - 1;
     const since = now - Math.min(tookMs, 2 * (this.#base.ms + this.#targetMs));
     this.#samples = this.#samples.filter(({ at }, i, all) => all.length - i <= kept || (kept > 0 && at >= since));
     this.#samples.splice(0, this.#samples.length - this.#options.piecesMax);
-    this.#samples.push({ at: now, tookMs, flight, bytes, askedBytes: piece.bytes, isBunched });
+    this.#samples.push({ at: now, tookMs, flight, bytes, askedBytes: piece.bytes });
     // The first pieces after a pause have the link to themselves, and do not show what it can carry.
     this.#adjust(now, 2 * flight < this.#window && tookMs < this.#base.ms + this.#targetMs + PIECE_MS);
     this.#isProbing ||= this.#base.isDue(now);
@@ -219,7 +222,7 @@ export class Flow {
       piecesMax === 1 ? 0 : Math.max(wayBytes / (this.#pieces - 1), pieceBytesMin) * Math.max(this.#fill, 1);
     const addedMs = quickestMs - this.#base.ms;
     // Bursts come from a peer that is busy or waits for its disk. Less data would not shorten that delay.
-    const isBursty = 2 * sum((it) => Number(it.isBunched)) >= samples.length;
+    const isBursty = this.#bunched > BURSTS.share;
     const isIdle = isBursty || addedMs < spareBytes / rate + this.#targetMs / 4;
 
     if (!isIdle) [this.#gain, this.#gainedAt] = [Math.min(GAIN_MIN, 1 + (2 * TARGET_MS) / this.#base.ms), now];

@@ -4,7 +4,7 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';
 import { entryFields } from '../../formats/entry-json.js';
-import type { LogReply, StabilizeReply, Status, StoreReply } from '../../kv/core/messages/admin.js';
+import type { LogReply, StabilizeReply, Status, StoreReply, ThrottleRequest } from '../../kv/core/messages/admin.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { secureDialer } from '../../net/secure-dialer.js';
 import { formatClocks, formatDate, formatStatus, formatStatusJson, linkNote } from '../kv/client-format.js';
@@ -103,6 +103,10 @@ export async function handleUnlink(request: ClientRequest, task: UnlinkTask): Pr
   });
 }
 
+export async function handleThrottle(request: ClientRequest, { change }: ThrottleTask): Promise<number> {
+  return withReplica(request, (replica) => promised<void>((done) => replica.throttle(change, request.timeoutMs, done)));
+}
+
 /** Only reads the status. An earlier version would answer the call `repairClock` by changing timestamps. */
 export async function handleRepairClock(request: ClientRequest, _task: RepairClockTask): Promise<number> {
   return withReplica(request, async (replica) => {
@@ -139,6 +143,8 @@ export type CompactTask = { readonly kind: 'compact'; readonly purge: boolean };
 export type LinkTask = { readonly kind: 'link'; readonly peer: Peer };
 
 export type UnlinkTask = { readonly kind: 'unlink'; readonly peer: string };
+
+export type ThrottleTask = { readonly kind: 'throttle'; readonly change: ThrottleRequest };
 
 export type RepairClockTask = { readonly kind: 'repair-clock' };
 

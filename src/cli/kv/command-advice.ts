@@ -25,7 +25,7 @@ const WRITES: readonly Kind[] = [
 ];
 
 /** Idempotent commands. */
-const IDEMPOTENT: readonly Kind[] = ['link', 'unlink', 'retire', 'compact', 'import', 'backup'];
+const IDEMPOTENT: readonly Kind[] = ['link', 'unlink', 'throttle', 'retire', 'compact', 'import', 'backup'];
 
 const NO_MEMBER =
   'Specify group members with --at. To create a group, start replicas with --group NAME, then run ' +

@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander';
 import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { FIRST_SYNC_MODES, type FirstSyncMode } from '../../kv/core/anti-entropy/first-sync.js';
+import type { ThrottleRequest } from '../../kv/core/messages/admin.js';
 import { HttpProxy } from '../../net/proxy.js';
 import { LOG_LEVELS } from '../../server/log.js';
 import type { ServerOptions } from '../../server/options.js';
@@ -34,6 +35,7 @@ import { checkOrder, orderOption } from '../order-option.js';
 import { clockOption, tieBreakOption } from '../order-options.js';
 import { checkBaristaSql, checkPostgres, postgresCertificateOf } from '../postgres/postgres-options.js';
 import { proxyOption } from '../proxy-option.js';
+import { hubThrottleOption, throttleOption } from '../throttle-options.js';
 import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
 import { addWebOptions, webOf } from './web-options.js';
 
@@ -49,6 +51,8 @@ interface Options extends TlsFlags, SiteFlags {
   readonly peer: readonly Peer[];
   readonly advertise?: Address;
   readonly proxy?: string;
+  readonly throttle: readonly ThrottleRequest[];
+  readonly hubThrottle: readonly ThrottleRequest[];
   readonly tieBreak: ServerOptions['tieBreak'];
   readonly clock: ServerOptions['clock'];
   readonly retryWindow: number;
@@ -99,7 +103,7 @@ const SECTIONS: OptionSections = {
   'Common options:': ['id', 'join', 'data-dir', 'host', 'port', 'peer', 'discover', 'config', 'print-config', 'help'],
   'TLS:': ['tls-'],
   'Cluster settings, the same on every replica:': ['cluster', 'clock', 'tie-break', 'retry-window', 'history'],
-  'Sync:': ['advertise', 'proxy', 'anti-entropy', 'first-sync', 'heartbeat', 'max-drift', 'procedures'],
+  'Sync:': ['advertise', 'proxy', 'throttle', 'anti-entropy', 'first-sync', 'heartbeat', 'max-drift', 'procedures'],
   'Storage:': ['memory', 'horizon', 'attachment-grace', 'new-incarnation', 'incarnation'],
   'Monitoring:': ['metrics-', 'log-level', 'json'],
   'Devices and the HTTP API:': ['web', 'web-'],
@@ -150,6 +154,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
         ).argParser(singleAddress),
       )
       .addOption(proxyOption())
+      .addOption(throttleOption())
       .addOption(tieBreakOption())
       .addOption(clockOption('hybrid'))
       .addOption(
@@ -235,6 +240,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
       .addOption(hubOption())
       .addOption(hubTokenOption())
       .addOption(hubCaOption())
+      .addOption(hubThrottleOption())
       .addOption(proceduresOption())
       .addOption(tlsCertOption('replica'))
       .addOption(tlsKeyOption())
@@ -320,6 +326,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           dataDir: options.dataDir ?? null,
           memoryBytes: options.memory,
           hub: await hubOf(options),
+          throttles: [...options.throttle, ...options.hubThrottle],
           procedureFiles: options.procedures,
           tls: tlsOf(options),
           ...(invited && { invited }),

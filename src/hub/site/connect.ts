@@ -1,7 +1,9 @@
+import type { LinkLimit } from '../../base/flow/link-limit.js';
 import type { Log } from '../../base/log.js';
 import type { Driver } from '../../kv/driver/driver.js';
 import { monotonicMs } from '../../net/system.js';
 import type { CredentialFiles } from '../../net/tls/credential-files.js';
+import { TrafficMeter } from '../../net/traffic-meter.js';
 import { newPageId } from '../engine.js';
 import { DEFAULT_PACE } from '../limits.js';
 import { DropRelay } from './drop-relay.js';
@@ -28,15 +30,20 @@ export interface ReplicaParts {
   /** The replica's certificates, if any. */
   readonly certificates: CredentialFiles | null;
   readonly permissions: SitePermissions | undefined;
+  readonly limit: LinkLimit;
   readonly log: Log;
 }
 
 /** Connects a replica to its hub, in the background. Throws ERR_OPTION if the options are invalid. */
 export function connectToHub(
   options: HubOptions,
-  { driver, certificates, permissions, log }: ReplicaParts,
+  { driver, certificates, permissions, limit, log }: ReplicaParts,
 ): { readonly uplink: Uplink; readonly link: HubLink; readonly drops: DropRelay } {
-  const link = new HubLink(driver.feeds.core.terms.cluster, options, certificates);
+  const meter = new TrafficMeter();
+  meter.limitBy(limit);
+  limit.listeners.add(() => meter.limitBy(limit));
+  const link = new HubLink(driver.feeds.core.terms.cluster, options, certificates, meter);
+  link.waitsWhilePaused = true;
   const store = new LocalStore(driver, newPageId(), SYSTEM.now);
   link.lift = () =>
     permissions?.liftAmong(

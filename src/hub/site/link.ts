@@ -71,6 +71,9 @@ export class HubLink implements HubCalls {
   roundTripMs: number | undefined;
   #calls = 0;
   readonly meter: TrafficMeter;
+  /** True if a call waits until the link is resumed. Otherwise it fails. */
+  waitsWhilePaused = false;
+  #wake: () => void = () => undefined;
   #isClosed = false;
 
   /** `own` has the replica's certificate, if any. Throws ERR_OPTION if the options are invalid. */
@@ -82,15 +85,35 @@ export class HubLink implements HubCalls {
     this.#own = own;
     this.#trusted = options.ca === undefined ? null : new CredentialFiles({ ca: options.ca });
     this.#turn = randomInt(this.#urls.length);
+    meter.limit?.listeners.add(this.#limitChanged);
   }
 
   /** Makes a call, and connects first if necessary. It has no deadline, since a page may need minutes on a slow link. */
-  call<Name extends Request['call']>(
+  async call<Name extends Request['call']>(
     request: Request & { readonly call: Name },
     rows: readonly Row[] = [],
   ): Promise<Message<Replies[Name]>> {
+    for (;;) {
+      try {
+        const reply = await this.#callOnce<Name>(request, rows);
+        // The next page of a download is asked for once the limit has let this one pass.
+        while (reply.rows.length > 0 && this.#receivingMs > 0) await this.#sleep(this.#receivingMs);
+        return reply;
+      } catch (thrown) {
+        if (toBaristaError(thrown).reason !== 'paused' || !this.waitsWhilePaused) throw thrown;
+        // Every call may be repeated. The hub refuses a page that it has committed meanwhile.
+        while (this.#isPaused) await this.#sleep(null);
+      }
+    }
+  }
+
+  #callOnce<Name extends Request['call']>(
+    request: Request & { readonly call: Name },
+    rows: readonly Row[],
+  ): Promise<Message<Replies[Name]>> {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw closed();
+      if (this.#isPaused) throw paused();
       const bytes = encodeMessage(request, rows, isRoutine(request) ? this.#heads?.sent : undefined);
       this.#calls += 1;
       if (this.#socket === null) this.#connect(bytes);
@@ -98,6 +121,27 @@ export class HubLink implements HubCalls {
       this.#pending = { resolve: resolve as Pending['resolve'], reject };
     });
   }
+
+  get #isPaused(): boolean {
+    return !this.#isClosed && this.meter.limit?.throttle.paused === true;
+  }
+
+  get #receivingMs(): number {
+    return this.#isClosed ? 0 : (this.meter.limit?.receiving.waitMs ?? 0);
+  }
+
+  /** Waits for this time, or with null without end. A change of the limit and `close` end the wait. */
+  #sleep(ms: number | null): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = ms === null ? undefined : setTimeout(resolve, ms);
+      this.#wake = () => resolve(clearTimeout(timer));
+    });
+  }
+
+  readonly #limitChanged = (): void => {
+    if (this.#isPaused && this.#socket !== null) this.#drop(this.#socket, paused());
+    this.#wake();
+  };
 
   get isQuiet(): boolean {
     return this.#heads !== null;
@@ -120,6 +164,8 @@ export class HubLink implements HubCalls {
 
   close(): void {
     this.#isClosed = true;
+    this.meter.limit?.listeners.delete(this.#limitChanged);
+    this.#wake();
     if (this.#socket !== null) this.#drop(this.#socket, closed());
   }
 
@@ -246,6 +292,11 @@ function stepError(url: URL, step: Step, text: string, advice: string, cause?: u
   const code = step === 'tls' && /certificate|SSL routines|not TLS/i.test(text) ? 'ERR_TLS' : 'ERR_CONN';
   const message = `cannot reach the hub at ${url.origin}: ${describeStepFailure({ step, text })}`;
   return new StepError(step, code, message, { cause, advice });
+}
+
+function paused(): BaristaError {
+  const details = { advice: 'Resume it: barista throttle --hub --resume.', reason: 'paused' } as const;
+  return new BaristaError('ERR_NOT_LINKED', 'the link to the hub is paused', details);
 }
 
 function closed(): BaristaError {

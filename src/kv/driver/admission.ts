@@ -7,7 +7,7 @@ import type { Link } from './link/link.js';
 import type { Neighbours } from './neighbours.js';
 import type { StepContext } from './step-context.js';
 
-interface AdmissionParts extends Pick<StepContext, 'current' | 'settings' | 'log'> {
+interface AdmissionParts extends Pick<StepContext, 'current' | 'settings' | 'log' | 'limits'> {
   readonly incarnations: Pick<Incarnations, 'leaveIfCopied' | 'heardOf'>;
   readonly neighbours: Pick<Neighbours, 'linkTo'>;
 }
@@ -33,7 +33,8 @@ export class Admission {
     const asked = `${peer} ${request.to}`;
     if (refusal === null) {
       this.#refused.delete(asked);
-      return neighbours.linkTo(peer);
+      const paused = this.#parts.limits?.refusalOf(peer);
+      return paused?.told(paused.message) ?? neighbours.linkTo(peer);
     }
     // The peer asks again every second, for as long as it takes to correct this.
     if (this.#refused.get(asked) !== refusal.code) {

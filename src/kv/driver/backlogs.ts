@@ -113,5 +113,6 @@ function senderFor({ status }: Core, { peer, pulls, contact }: Peer): ReplicaId 
 
 function isConnected({ contact }: Peer): boolean {
   const { works, lastError } = contact;
+  if (contact.isPaused) return false;
   return works || contact.wasAsked(ASKED_MS) || (lastError !== null && !isUnreachable(lastError));
 }

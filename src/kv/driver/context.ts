@@ -1,6 +1,7 @@
 import type { BaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import type { Clock, Timers } from '../../base/time.js';
+import type { LinkLimits } from './link-limits.js';
 import type { FlushGate } from './loop/flush-gate.js';
 import type { DriverSettings } from './settings.js';
 
@@ -9,6 +10,8 @@ export interface DriverContext {
   readonly timers: Timers;
   readonly clock: Clock;
   readonly log: Log;
+  /** Absent if the links cannot be throttled. */
+  readonly limits?: LinkLimits | undefined;
 }
 
 export interface ReadContext extends DriverContext {

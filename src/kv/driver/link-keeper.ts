@@ -286,6 +286,7 @@ export class LinkKeeper {
     const link = id === null ? undefined : this.#parts.driver.linkTo(id);
     if (link === undefined) return addresses.all;
     const { contact } = link;
+    if (contact.isPaused) return [];
     const others = addresses.all.filter((address) => !isSameAddress(address, link.address));
     // The link tries its own address. The operator's may work again, and is needed once the peer cannot connect.
     if (contact.oneWay === 'in') return others;

@@ -1,8 +1,8 @@
 import { type Address, isSameAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { type Origin, originOf, type ReplicaId } from '../../base/ids.js';
-import { type Done, fail, succeed } from '../../base/outcome.js';
-import type { LinkRequest } from '../core/messages/admin.js';
+import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
+import type { LinkRequest, ThrottleRequest } from '../core/messages/admin.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { Link } from './link/link.js';
 import { isRetiredPeer } from './observation.js';
@@ -64,6 +64,27 @@ export class Neighbours {
     peers.delete(peer);
     onUnlinked(peer);
     link?.close();
+  }
+
+  /** Changes the throttle of a link, or of that to the hub. The throttle of a former link can still be lifted. */
+  throttle({ peer, ...change }: ThrottleRequest): Outcome<void> {
+    const { limits, links, peers, current } = this.#parts;
+    if (limits === undefined) return fail(new BaristaError('ERR_UNKNOWN_METHOD', 'this replica has no throttles'));
+    if (peer !== null && !peers.has(peer) && limits.of(peer)?.isSet !== true) {
+      const advice = 'Name a replica that `barista status` lists as a link.';
+      return fail(
+        new BaristaError('ERR_NOT_LINKED', `replica ${current.replica.id} has no link to replica ${peer}`, { advice }),
+      );
+    }
+    const link = peer === null ? undefined : links.get(peer);
+    const wasPaused = link?.contact.refusal != null;
+    const outcome = limits.change(peer, change);
+    if (link !== undefined && wasPaused !== (link.contact.refusal !== null)) {
+      link.contact.pauseChanged();
+      link.schedule.peerCalled();
+      link.schedule.wake();
+    }
+    return outcome;
   }
 
   close(): void {

@@ -90,6 +90,9 @@ export class UnsentNotice {
   /** Null while the writes are expected to arrive within seconds. */
   #reasonOf(core: Core, links: readonly Peer[], unsent: UnsentCount, now: number): string | null {
     const { unmet } = core.membership;
+    const paused = links.find(({ contact }) => contact.isPaused);
+    if (paused !== undefined && links.every(({ contact }) => contact.isPaused || contact.lastError !== null))
+      return `the link to replica ${paused.peer} is paused. They are kept, and replicate when it is resumed`;
     const failing = links.flatMap(({ peer, contact: { lastError } }) =>
       lastError === null ? [] : [{ peer, lastError }],
     );

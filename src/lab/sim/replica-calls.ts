@@ -80,6 +80,7 @@ export const REPLICA_CALLS: CallTable<ReplicaService, SimConnection> = {
     'retire',
     'shutdown',
     ...(Object.keys(NO_GROUP) as GroupCallName[]),
+    'throttle',
   ] satisfies (CallName | GroupCallName)[],
   answer: (service, name: CallName | GroupCallName, request, done) => {
     if (!isGroupCall(name)) return answerCall(service as never, name, request, done);

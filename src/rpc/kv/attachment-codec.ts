@@ -1,6 +1,6 @@
 import type * as messages from '../../kv/core/messages/attachment.js';
-import { bool, type Codec, list, nullable, recordOf, required } from '../codec.js';
-import { bytesMax, count, hexName, key, value } from '../schema.js';
+import { bool, type Codec, list, nullable, optional, recordOf, required } from '../codec.js';
+import { bytesMax, count, hexName, key, origin, value } from '../schema.js';
 
 const attachmentName = recordOf<messages.AttachmentName>('AttachmentName', {
   key: required(1, key),
@@ -30,6 +30,7 @@ export const readAttachmentRequest: Codec<messages.ReadAttachmentRequest> = reco
   offset: required(2, count),
   bytesMax: required(3, bytesMax),
   replicates: required(4, bool),
+  from: optional(5, origin, 'origin'),
 });
 
 export const readAttachmentReply: Codec<messages.ReadAttachmentReply> = recordOf('ReadAttachmentReply', {

@@ -5,6 +5,7 @@ import type { BaristaSqlPorts } from '../../gateways/barista-sql/start.js';
 import type { OrderName } from '../../group/raft/election-policy.js';
 import type { HubOptions } from '../../hub/site/options.js';
 import type { FirstSyncMode } from '../../kv/core/anti-entropy/first-sync.js';
+import type { ThrottleRequest } from '../../kv/core/messages/admin.js';
 import type { Peer } from '../../kv/driver/link-keeper.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
 import type { HttpProxy } from '../../net/proxy.js';
@@ -64,6 +65,8 @@ export interface ReplicaOptions extends DataOptions {
   readonly baristaSql?: BaristaSqlPorts | undefined;
   /** The port for devices and the HTTP API; absent: none. */
   readonly web?: WebPortOptions | undefined;
+  /** The throttles that the replica starts with, by peer; null is the hub. */
+  readonly throttles?: readonly ThrottleRequest[] | undefined;
   /** The hub that receives the cluster's changes; absent: none. */
   readonly hub?: HubOptions | undefined;
   readonly log: Log;

@@ -19,7 +19,8 @@ export class PeerMeters {
     const meters = this.#meters;
     const known = meters.get(peer);
     if (known !== undefined) return known;
-    if (meters.size >= METERS_MAX) for (const other of meters.keys()) if (!this.#isLinked(other)) meters.delete(other);
+    if (meters.size >= METERS_MAX)
+      for (const [other, { limit }] of meters) if (limit === null && !this.#isLinked(other)) meters.delete(other);
     const meter = new TrafficMeter();
     meters.set(peer, meter);
     return meter;

@@ -23,6 +23,7 @@ export function statusOf(store: Store, opened: Opened, done: Done<Status>): void
       ...noticesOfAccess(store, opened),
       ...coded('discovery', ...(discovery?.notices ?? [])),
       ...coded('hub', ...(uplink?.notices ?? [])),
+      ...coded('throttle', strayThrottleNotice(store, status)),
       ...coded('group', ...(group?.notices ?? [])),
       ...noticesIn(status),
     ];
@@ -34,12 +35,23 @@ export function statusOf(store: Store, opened: Opened, done: Done<Status>): void
 }
 
 /** A replica on a simulated network has no traffic. */
-function withTraffic(status: Status, { meters }: Store, { hubMeter }: Opened): Status {
+function withTraffic(status: Status, { meters, limits }: Store, { hubMeter }: Opened): Status {
   const links = status.links.map((link) => {
     const traffic = meters.trafficOf(link.peer);
     return traffic.sentBytes === 0 ? link : { ...link, traffic };
   });
-  return { ...status, links, ...(hubMeter && { hubTraffic: hubMeter.traffic }) };
+  return {
+    ...status,
+    links,
+    ...(hubMeter && { hubTraffic: hubMeter.traffic, ...(limits.hub.isSet && { hubThrottle: limits.hub.throttle }) }),
+  };
+}
+
+/** A mistyped ID in an option would otherwise leave its link unlimited without a word. An unmet peer may still have it. */
+function strayThrottleNotice({ limits }: Store, { links, unmet }: Status): string | null {
+  const [stray] = limits.peers.filter((peer) => !links.some((link) => link.peer === peer));
+  if (stray === undefined || unmet.length > 0 || links.length === 0) return null;
+  return `a throttle names replica ${stray}, which is not linked. Correct its option, or run \`barista throttle ${stray} --rate off --resume\``;
 }
 
 /** The notices about permissions, keys, and the certificates that `barista certs renew` does not renew. */

@@ -2,15 +2,19 @@ import { Pace } from '../../attachments/pace.js';
 import { upload } from '../../attachments/upload.js';
 import { type Address, formatAddress } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
-import type { ReplicaId } from '../../base/ids.js';
+import type { Origin, ReplicaId } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import { promised } from '../../base/outcome.js';
 import { isUnreachable } from '../../base/retry/failures.js';
 import type { Cancel, Timers } from '../../base/time.js';
 import type * as messages from '../../kv/core/messages/attachment.js';
+import type { Contact } from '../../kv/driver/link/contact.js';
 import type { StoreConnection } from '../environment.js';
 import { type ContentStore, claimOf } from './content-store.js';
 import { ASK_MS, CALL_MS, MISSING_PAGE, RETRY_MS_MAX, RETRY_MS_MIN, TURN_MS, WANTED_MAX } from './limits.js';
+
+/** On a limited link, a piece has at most the bytes of this time. */
+const LIMITED_PIECE_MS = 1_000;
 
 type Name = messages.AttachmentName;
 
@@ -20,10 +24,12 @@ export interface ReachablePeer {
   readonly address: Address;
   /** True if it cannot reach this replica, and so cannot fetch content. */
   readonly needsPushes: boolean;
+  readonly contact: Pick<Contact, 'limit' | 'isPaused'>;
 }
 
 export interface ReplicatorParts {
   readonly store: ContentStore;
+  readonly origin: () => Origin;
   readonly peers: () => readonly ReachablePeer[];
   /** Opens a connection that carries nothing but content. */
   readonly reach: (peer: ReachablePeer) => StoreConnection;
@@ -57,6 +63,7 @@ interface Peer {
   readonly id: ReplicaId;
   readonly connection: StoreConnection;
   readonly pace: Pace;
+  contact: ReachablePeer['contact'];
   /** When to ask it what it is missing. */
   readonly push: Retry;
   /** When to fetch from it again after it did not respond. */
@@ -201,6 +208,7 @@ export class Replicator {
       const known = this.#peers.get(name);
       if (known !== undefined) {
         known.needsPushes = peer.needsPushes;
+        known.contact = peer.contact;
         continue;
       }
       const connection = this.#parts.reach(peer);
@@ -233,12 +241,17 @@ export class Replicator {
   }
 
   /** Returns false if the peer does not have the content. */
-  async #fetchFrom({ connection, pace }: Peer, name: Name, until: number): Promise<boolean> {
-    const { store } = this.#parts;
+  async #fetchFrom({ connection, pace, contact }: Peer, name: Name, until: number): Promise<boolean> {
+    const { store, timers, origin } = this.#parts;
     let offset = Math.min(await store.received(name), name.size);
     for (let isFirst = true; !store.has(name) && (isFirst || this.#now < until); isFirst = false) {
-      const bytes = await pace.run(async (bytesMax) => {
-        const request = { name, offset, bytesMax, replicates: true };
+      const { limit } = contact;
+      for (let ms = limit?.receiving.waitMs ?? 0; ms > 0 && !this.#isClosed; ms = limit?.receiving.waitMs ?? 0)
+        await new Promise<void>((resolve) => timers.after(ms, resolve));
+      if (contact.isPaused) break;
+      const bytes = await pace.run(async (paced) => {
+        const bytesMax = Math.min(paced, limit?.bytesIn(LIMITED_PIECE_MS) ?? paced);
+        const request = { name, offset, bytesMax, replicates: true, from: origin() };
         const reply = await promised<messages.ReadAttachmentReply>((done) =>
           connection.readAttachment(request, CALL_MS, done),
         );
@@ -253,7 +266,7 @@ export class Replicator {
   }
 
   /** Sends the peer what it is missing, for one turn. Returns true if anything was sent. */
-  async #push({ connection, pace }: Peer): Promise<boolean> {
+  async #push({ connection, pace, contact }: Peer): Promise<boolean> {
     const { store } = this.#parts;
     const held: Name[] = [];
     for (let skip = 0; held.length === 0 && skip < WANTED_MAX; skip += MISSING_PAGE) {
@@ -278,7 +291,7 @@ export class Replicator {
           );
           return (await reply).received;
         },
-        onProgress: () => this.#now < until,
+        onProgress: () => this.#now < until && !contact.isPaused,
       });
       if (!isComplete) break;
     }

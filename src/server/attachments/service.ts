@@ -72,7 +72,11 @@ export class AttachmentService {
     this.#parts = parts;
     this.store = store;
     this.#keys = new Archive(storage, kvMachine, {}, new VersionVector());
-    this.#replicator = new Replicator({ ...parts, peers: () => reachablePeers(driver) });
+    this.#replicator = new Replicator({
+      ...parts,
+      peers: () => reachablePeers(driver),
+      origin: () => driver.feeds.core.origin,
+    });
     this.#collector = new Collector({
       ...parts,
       keys: this.#keys,
@@ -215,7 +219,7 @@ function reachablePeers(driver: Driver): readonly ReachablePeer[] {
   return [...(driver.peers as Set<ReplicaId>)].flatMap((id) => {
     const link = driver.linkTo(id);
     return link?.contact.works === true
-      ? [{ id, address: link.address, needsPushes: link.contact.oneWay === 'out' }]
+      ? [{ id, address: link.address, needsPushes: link.contact.oneWay === 'out', contact: link.contact }]
       : [];
   });
 }

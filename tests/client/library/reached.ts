@@ -135,6 +135,8 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'replica.dropArchived': 'tests/hub/retention.slow.test.ts',
   'replica.waitForFirstSync': 'tests/system/cut-sync/new-or-not.test.ts',
   'replica.link': 'tests/client/library/embedded.test.ts',
+  'replica.throttle': 'tests/system/throttle.heavy.test.ts',
+  'replica.throttleHub': 'tests/hub/pacing.slow.test.ts',
   'replica.unlink': 'tests/client/library/embedded.test.ts',
   'replica.status': 'tests/client/library/embedded.test.ts',
   'replica.initGroup': 'tests/group/sqlite/open-transactions.heavy.test.ts',

@@ -93,6 +93,7 @@ const ROWS = {
   news: { admits: `carrier ${PEERS}`, with: ownOrigin },
   link: { admits: `${ADMINS} ${PEERS}`, with: (_, { caller, address }) => ({ peer: caller, address }) },
   unlink: { admits: ADMINS },
+  throttle: { admits: ADMINS },
   stabilize: { admits: ADMINS, with: (name) => ({ accept: name === 'accept' }) },
   retire: { admits: ADMINS },
   repairClock: { admits: ADMINS },

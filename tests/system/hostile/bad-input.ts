@@ -66,6 +66,7 @@ const SERVICES: Readonly<Record<MethodName, ServiceName>> = {
   status: 'admin',
   link: 'admin',
   unlink: 'admin',
+  throttle: 'admin',
   stabilize: 'admin',
   store: 'admin',
   log: 'admin',

@@ -161,6 +161,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   status: {},
   link: { 1: text('stranger'), 2: text('127.0.0.1'), 3: i32(1), 4: i64(1), 5: i32(1) },
   unlink: { 1: text('stranger') },
+  throttle: { 1: text('stranger') },
   retire: { 1: text('stranger') },
   authenticate: { 1: text('no token') },
   stabilize: {

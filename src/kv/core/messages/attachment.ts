@@ -1,3 +1,5 @@
+import type { Origin } from '../../../base/ids.js';
+
 /* The calls that transfer the content of attachments. The core knows only their references, which are values. */
 
 /** Names content under a key. Content is accessible only through the keys under which it was uploaded. */
@@ -29,6 +31,8 @@ export interface ReadAttachmentRequest {
   readonly bytesMax: number;
   /** True for a replica or a backup, which needs the permission to replicate instead of that to read the key. */
   readonly replicates: boolean;
+  /** The replica that fetches the content, so that its link counts and limits the reply. */
+  readonly from?: Origin | undefined;
 }
 
 export interface ReadAttachmentReply {

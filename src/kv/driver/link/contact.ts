@@ -1,4 +1,5 @@
 import { BaristaError, type ErrorCode } from '../../../base/errors.js';
+import type { LinkLimit } from '../../../base/flow/link-limit.js';
 import type { ReplicaId } from '../../../base/ids.js';
 import { HeldPoll } from '../../../base/long-poll.js';
 import type { Outcome } from '../../../base/outcome.js';
@@ -7,6 +8,7 @@ import { StepError, type StepFailure, stepFailureOf } from '../../../base/step-e
 import type { LinkFailure, OneWay } from '../../core/messages/admin.js';
 import type { Drift } from '../../core/messages/messages.js';
 import type { DriverContext } from '../context.js';
+import { PausedHere } from '../link-limits.js';
 import { FailureLog } from '../loop/failure-log.js';
 import { isRejection } from './rejections.js';
 
@@ -43,6 +45,8 @@ export class Contact {
   arrivedAt: number | null = null;
   /** The number of requests and replies that have come from the peer. A call that is only outstanding shows nothing. */
   signs = 0;
+  /** True if the peer has refused the last pull, because its operator has paused the link. */
+  isPausedByPeer = false;
   /** True if writes are pushed to the peer, because it cannot pull. */
   pushes = false;
   /** When the peer last pulled over a connection of its own; null if it never did. */
@@ -59,9 +63,32 @@ export class Contact {
     });
   }
 
-  /** The error code of the last pull; null if it succeeded, none was tried, or the peer pushes its writes. */
+  /** The error code of the last pull; null if it succeeded, none was tried, the peer pushes its writes, or the link is paused. */
   get lastError(): ErrorCode | null {
-    return this.oneWay === 'in' ? null : this.#lastError;
+    return this.oneWay === 'in' || this.isPaused ? null : this.#lastError;
+  }
+
+  /** The operator's limit of the link; undefined if there has never been one. */
+  get limit(): LinkLimit | undefined {
+    return this.#context.limits?.of(this.#peer);
+  }
+
+  /** The error for every call in either direction while this replica has paused the link; else null. */
+  get refusal(): BaristaError | null {
+    return this.#context.limits?.refusalOf(this.#peer) ?? null;
+  }
+
+  /** True if an operator has paused the link, at either end. */
+  get isPaused(): boolean {
+    return this.isPausedByPeer || this.limit?.throttle.paused === true;
+  }
+
+  /** Records that the link was paused or resumed here. Earlier errors say nothing any more. */
+  pauseChanged(): void {
+    this.works = this.isPausedByPeer = false;
+    this.#lastError = this.#pullError = this.#pushError = this.#failureAtPeer = null;
+    // The peer pulls, and so learns of the change.
+    this.heartbeat.signal();
   }
 
   /** The side that carries the writes of both; null if each side pulls, or if that is not known yet. */
@@ -85,11 +112,12 @@ export class Contact {
 
   /** True if the peer itself has rejected the last pull. */
   get isRejected(): boolean {
-    return this.lastError !== null && this.#pullError !== null && isRejection(this.#pullError);
+    return this.isPaused || (this.lastError !== null && this.#pullError !== null && isRejection(this.#pullError));
   }
 
   /** The step that fails, for each direction in which no writes travel. */
   get failures(): readonly LinkFailure[] {
+    if (this.isPaused) return [];
     const receive = this.lastError === null ? null : failureOf(this.#pullError);
     const send = this.pushes ? failureOf(this.#pushError) : this.works ? this.#failureAtPeer : null;
     return [
@@ -115,6 +143,8 @@ export class Contact {
     this.signs += 1;
     this.#askedAt = this.#now;
     this.pushes = false;
+    if (this.isPausedByPeer) this.#lastError = this.#pullError = null;
+    this.isPausedByPeer = false;
     this.#failureAtPeer = null;
     this.#pushError = null;
     this.heartbeat.acknowledge();
@@ -129,10 +159,11 @@ export class Contact {
   batchApplied(route: Route, size: number): void {
     const peer = this.#peer;
     if (route !== 'bundle') this.signs += 1;
+    if (route !== 'bundle') this.isPausedByPeer = false;
     if (route === 'pushed') this.#failureAtPeer = null;
     if (size > 0) this.arrivedAt = Math.floor(this.#now);
     if (route === 'own') {
-      this.works = true;
+      this.works = !this.isPaused;
       this.#lastError = null;
       this.#pullError = null;
       this.#peerPushedAt = null;
@@ -173,7 +204,9 @@ export class Contact {
     this.#lastError = code;
     this.#pullError = error;
     this.lastMessage = message;
-    const isLogged = this.oneWay !== 'in' && !this.#isRetired() && this.#failures.failed(this.#now);
+    this.isPausedByPeer = error.reason === 'paused' && !(error instanceof PausedHere);
+    const isLogged =
+      error.reason !== 'paused' && this.oneWay !== 'in' && !this.#isRetired() && this.#failures.failed(this.#now);
     if (isLogged) this.#context.log.warn({ peer, code }, `cannot pull from replica ${peer}, retrying: ${message}`);
   }
 

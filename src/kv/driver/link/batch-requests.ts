@@ -1,0 +1,104 @@
+import type { Flow, Piece } from '../../../base/flow/flow.js';
+import type { Outcome } from '../../../base/outcome.js';
+import type { Cancel } from '../../../base/time.js';
+import type { PullBatch, PullRequest } from '../../core/messages/messages.js';
+import type { PeerConnection } from '../../core/ports/connections.js';
+import type { DriverContext } from '../context.js';
+import type { BatchFlow } from './batch-flow.js';
+import type { Contact } from './contact.js';
+import type { LinkSteps } from './ports.js';
+
+/** The round trips by which the timeout of a request grows within a long pull. */
+const TIMEOUT_ROUND_TRIPS = 3;
+/** On a limited link, a batch has at most the bytes of this time, but this many. */
+const LIMITED = { ms: 250, bytesMin: 2_200 };
+
+export interface Answer<Op> {
+  readonly outcome: Outcome<PullBatch<Op>>;
+  readonly askedAt: number;
+}
+
+interface BatchRequestsParts<Op> {
+  readonly steps: Pick<LinkSteps<Op>, 'bytesOf'>;
+  readonly context: DriverContext;
+  readonly contact: Pick<Contact, 'limit'>;
+  readonly flow: BatchFlow;
+}
+
+/** Sends the requests of one pull, as the flow control and the operator's limit allow. Neither applies to a bundle. */
+export class BatchRequests<Op> {
+  readonly #parts: BatchRequestsParts<Op>;
+  readonly #source: PeerConnection<Op>;
+  readonly #isBundle: boolean;
+  /** The requests in flight, each with the flow control that counts it. */
+  readonly #inFlight = new Map<Piece, Flow>();
+  /** Cancels the request that waits for the limit; null if none does. */
+  #cancelHeld: Cancel | null = null;
+  #isFirst = true;
+
+  constructor(parts: BatchRequestsParts<Op>, source: PeerConnection<Op>, isBundle: boolean) {
+    this.#parts = parts;
+    this.#source = source;
+    this.#isBundle = isBundle;
+  }
+
+  get inFlight(): number {
+    return this.#inFlight.size;
+  }
+
+  /** The size of the next batch. */
+  get bytesMax(): number {
+    const { context, contact, flow } = this.#parts;
+    if (this.#isBundle) return context.settings.batchBytesMax;
+    const limited = Math.max(contact.limit?.bytesIn(LIMITED.ms) ?? Number.POSITIVE_INFINITY, LIMITED.bytesMin);
+    return Math.min(this.#isFirst ? flow.firstBytes : flow.current.pieceBytes, limited);
+  }
+
+  /** How long a further request must wait for the limit, and for the flow control. Infinite: until a batch has arrived. */
+  get waits(): { readonly limitMs: number; readonly flowMs: number } {
+    const { context, contact, flow } = this.#parts;
+    const limitMs = this.#cancelHeld === null ? (contact.limit?.receiving.waitMs ?? 0) : Number.POSITIVE_INFINITY;
+    return { limitMs, flowMs: flow.current.waitMs(context.clock.now()) };
+  }
+
+  /** Sends a request as soon as the limit allows. It replaces one that still waits, whose `done` is never called. */
+  send(request: PullRequest, done: (answer: Answer<Op>) => void): void {
+    const { context, contact } = this.#parts;
+    this.#cancelHeld?.();
+    const waitMs = this.#isBundle ? 0 : (contact.limit?.receiving.waitMs ?? 0);
+    this.#cancelHeld = waitMs === 0 ? null : context.timers.after(waitMs, () => this.send(request, done));
+    if (waitMs === 0) this.#call(request, done);
+  }
+
+  /** Gives up on the requests in flight. */
+  close(): void {
+    this.#cancelHeld?.();
+    for (const [piece, flow] of this.#inFlight) flow.dropped(piece);
+    this.#inFlight.clear();
+  }
+
+  #call(request: PullRequest, done: (answer: Answer<Op>) => void): void {
+    const { steps, context, contact } = this.#parts;
+    const askedAt = context.clock.now();
+    const flow = this.#parts.flow.current;
+    // An enlarged first batch would be taken for the link's shortest round trip.
+    const isMeasured = !this.#isBundle && (!this.#isFirst || request.bytesMax <= flow.pieceBytes);
+    const piece = isMeasured ? flow.sent(askedAt, request.bytesMax) : null;
+    if (piece !== null) this.#inFlight.set(piece, flow);
+    // The reply queues behind the batches before it, and behind the traffic of other programs.
+    const timeoutMs = context.settings.pullTimeoutMs + (this.#isFirst ? 0 : TIMEOUT_ROUND_TRIPS * flow.roundTripMs);
+    this.#isFirst = false;
+    const limit = this.#isBundle || contact.limit?.throttle.bytesPerSecond === null ? undefined : contact.limit;
+    limit?.receiving.take(request.bytesMax);
+
+    this.#source.pull(request, timeoutMs, (outcome) => {
+      const bytes = (): number => (outcome.ok ? steps.bytesOf(outcome.value) : 0);
+      limit?.receiving.take((limit.isMetered ? 0 : bytes()) - request.bytesMax);
+      if (piece !== null && this.#inFlight.delete(piece)) {
+        if (outcome.ok) flow.arrived(piece, context.clock.now(), outcome.value.more && request.bytesMax > 1, bytes());
+        else flow.dropped(piece);
+      }
+      done({ outcome, askedAt });
+    });
+  }
+}

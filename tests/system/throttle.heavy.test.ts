@@ -1,0 +1,102 @@
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { execa } from 'execa';
+import { describe, expect, test } from 'vitest';
+import { binary, openReplica } from '../../src/server/library.js';
+import { until } from '../hub/until.js';
+
+const RATE = 50_000;
+const BIN = 'dist/src/bin/main.cjs';
+
+/** A shop with a neighbour on its own network, and an office. The neighbour is not linked with the office. */
+async function openShop({ onTestFinished }, options = {}) {
+  const dataDir = mkdtempSync(join(tmpdir(), 'barista-throttle-'));
+  const opened = [];
+  onTestFinished(async () => {
+    await Promise.all(opened.map((replica) => replica.close()));
+    rmSync(dataDir, { recursive: true, force: true });
+  });
+  const open = async (all) => opened[opened.push(await openReplica({ listen: 0, ...all })) - 1];
+  const [office, till] = [await open({ id: 'office' }), await open({ id: 'till' })];
+  const peers = [office, till].map(({ address }) => `127.0.0.1:${address.port}`);
+  const reopen = (more) => open({ id: 'shop', dataDir, peers, ...more });
+  const shop = await reopen(options);
+  await (await shop.session().put('first', 'sale')).replicated(3, { timeoutMs: 30_000 });
+  return { office, till, shop, reopen, dataDir };
+}
+
+function fill(replica, count, bytes) {
+  const values = replica.session().collection('k/', binary);
+  return Promise.all(Array.from({ length: count }, (_, i) => values.put(`${i}`, randomBytes(bytes))));
+}
+
+const countAt = async (replica) => (await replica.session().collection('k/', binary).scan().toArray()).length;
+const linkOf = async (replica, peer) => (await replica.status()).links.find((link) => link.peer === peer);
+
+/** The rate of the shop's link to the office in one direction, over four seconds. */
+async function rateAt(shop, direction) {
+  await sleep(1_500);
+  const [before, begunAt] = [(await linkOf(shop, 'office')).traffic[direction], performance.now()];
+  await sleep(4_000);
+  return (1_000 * ((await linkOf(shop, 'office')).traffic[direction] - before)) / (performance.now() - begunAt);
+}
+
+describe.concurrent('a throttle at the shop', () => {
+  test.for([
+    ['a download', 'receivedBytes', 1_000, 2_000, {}],
+    ['an upload', 'sentBytes', 1_000, 2_000, {}],
+    ['an upload from behind NAT', 'sentBytes', 1_000, 2_000, { advertise: '127.0.0.1:1' }],
+    ['an upload of values that outlast a timeout', 'sentBytes', 10, 400_000, {}],
+  ])('limits %s until it is lifted, without a failure', async ([, direction, count, bytes, options], context) => {
+    const { office, till, shop } = await openShop(context, options);
+    await shop.throttle('office', { bytesPerSecond: RATE });
+    const [sender, receiver] = direction === 'sentBytes' ? [shop, office] : [office, shop];
+    await fill(sender, count, bytes);
+    const rate = await rateAt(shop, direction);
+    expect(rate).toBeLessThan(1.3 * RATE);
+    expect(rate).toBeGreaterThan(0.4 * RATE);
+    expect(await linkOf(shop, 'office')).toMatchObject({
+      lastError: null,
+      throttle: { bytesPerSecond: RATE, paused: false },
+    });
+    expect((await linkOf(office, 'shop')).lastError).toBeNull();
+    if (sender === shop) await until('the neighbour has everything', async () => (await countAt(till)) === count);
+    expect(await countAt(receiver)).toBeLessThan(count);
+
+    await shop.throttle('office', { bytesPerSecond: null });
+    await until('the backlog has arrived', async () => (await countAt(receiver)) === count, { timeoutMs: 20_000 });
+    expect((await linkOf(shop, 'office')).throttle).toBeUndefined();
+  });
+
+  test.for(['sentBytes', 'receivedBytes'])('limits the %s of attachments', async (direction, context) => {
+    const { office, shop } = await openShop(context, { throttle: { office: { bytesPerSecond: RATE } } });
+    await (direction === 'sentBytes' ? shop : office).session().attachments('photo/').put('1', randomBytes(3_000_000));
+    const rate = await rateAt(shop, direction);
+    expect(rate).toBeLessThan(1.4 * RATE);
+    expect(rate).toBeGreaterThan(0.4 * RATE);
+  });
+
+  test('is set by the command, shown in the status, and kept across a restart unless an option replaces it', async (context) => {
+    const { shop, reopen, dataDir } = await openShop(context);
+    const run = (line) =>
+      execa('node', [BIN, ...line.split(' '), '--at', `127.0.0.1:${shop.address.port}`], { reject: false });
+    expect((await run('throttle office --rate 512kbit --pause')).exitCode).toBe(0);
+    expect((await run('status')).stdout).toContain('throttle office 64 kB/s, paused');
+    expect((await run('throttle offce --pause')).stderr).toContain('has no link to replica offce');
+    expect((await run('throttle --hub --pause')).stderr).toContain('has no hub');
+    expect((await run('throttle office --rate 20')).stderr).toContain('such as 20kB');
+    await expect(shop.throttle('office', { bytesPerSecond: 10 })).rejects.toMatchObject({ code: 'ERR_OPTION' });
+    await shop.close();
+
+    const again = await reopen({ throttle: { office: { bytesPerSecond: 9_000 }, offce: { paused: true } } });
+    await until('the link is back', async () => (await linkOf(again, 'office')) !== undefined);
+    expect((await linkOf(again, 'office')).throttle).toEqual({ bytesPerSecond: 9_000, paused: true });
+    await until('the typo is reported', async () => /names replica offce/.test((await again.status()).notices));
+    await again.close();
+    writeFileSync(join(dataDir, 'throttles.json'), '[{"peer": 5}]');
+    await expect(reopen()).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
+  });
+});

@@ -1,0 +1,95 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { createCluster } from '../../src/testing/library.js';
+
+const HOUR_MS = 3_600_000;
+const countAt = async (replica, prefix) => (await replica.session().collection(prefix).scan().toArray()).length;
+const linkOf = async (replica, peer) => (await replica.status()).links.find((link) => link.peer === peer);
+
+function fill(replica, prefix, count) {
+  const values = replica.session().collection(prefix);
+  return Promise.all(Array.from({ length: count }, (_, i) => values.put(`${i}`, 'x'.repeat(1_000))));
+}
+
+async function openShop() {
+  const cluster = createCluster();
+  onTestFinished(cluster.close);
+  const office = await cluster.openReplica({ id: 'office', peers: [] });
+  const shop = await cluster.openReplica({ id: 'shop', peers: ['office'] });
+  await cluster.converge();
+  return { cluster, office, shop };
+}
+
+test('a pause stops both directions in mid-transfer, is no stall at either end, and ends at once', async () => {
+  const { cluster, office, shop } = await openShop();
+  const till = await cluster.openReplica({ id: 'till', peers: ['shop'] });
+  cluster.setLink([shop, office], { bytesPerSecond: 20_000, delayMs: 100 });
+  await Promise.all([fill(office, 'price/', 300), fill(shop, 'sale/', 300)]);
+  await cluster.advance(5_000);
+  await shop.throttle('office', { paused: true });
+  await cluster.advance(3_000);
+  const arrived = () => Promise.all([countAt(shop, 'price/'), countAt(office, 'sale/')]);
+  const before = await arrived();
+  expect(Math.max(...before)).toBeLessThan(200);
+
+  for (const ms of [120_000, 3 * HOUR_MS]) {
+    await cluster.advance(ms);
+    expect(await arrived()).toEqual(before);
+    const healthy = { lastError: null, backlog: { stalledMs: 0 } };
+    expect(await linkOf(shop, 'office')).toMatchObject({ ...healthy, throttle: { paused: true } });
+    expect(await linkOf(office, 'shop')).toMatchObject({ ...healthy, pausedByPeer: true });
+    for (const replica of [shop, office])
+      expect((await replica.status()).notices.join()).not.toMatch(/none has arrived|fails/);
+  }
+  expect(await countAt(till, 'sale/')).toBe(300);
+
+  await shop.throttle('office', { paused: false });
+  await cluster.advance(20_000);
+  expect(await arrived()).toEqual([300, 300]);
+  expect((await linkOf(office, 'shop')).pausedByPeer).toBeUndefined();
+});
+
+test('writes that only a paused link could carry have a notice that says so', async () => {
+  const { cluster, shop } = await openShop();
+  await shop.throttle('office', { paused: true });
+  await fill(shop, 'sale/', 1);
+  await cluster.advance(60_000);
+  expect((await shop.status()).notices).toEqual([expect.stringContaining('the link to replica office is paused')]);
+});
+
+test('a link that both ends have paused needs both to resume', async () => {
+  const { cluster, office, shop } = await openShop();
+  await Promise.all([shop.throttle('office', { paused: true }), office.throttle('shop', { paused: true })]);
+  await fill(shop, 'sale/', 1);
+  await shop.throttle('office', { paused: false });
+  await cluster.advance(HOUR_MS);
+  expect(await countAt(office, 'sale/')).toBe(0);
+  await office.throttle('shop', { paused: false });
+  await cluster.advance(5_000);
+  expect(await countAt(office, 'sale/')).toBe(1);
+});
+
+test('a limit holds on a distant link, and is no stall', async () => {
+  const { cluster, office, shop } = await openShop();
+  cluster.setLink(shop, { bytesPerSecond: 250_000, delayMs: 300 });
+  await shop.throttle('office', { bytesPerSecond: 5_000 });
+  await fill(office, 'price/', 700);
+  await cluster.advance(100_000);
+  expect(await countAt(shop, 'price/')).toBeGreaterThan(420);
+  expect(await countAt(shop, 'price/')).toBeLessThan(510);
+  expect((await linkOf(shop, 'office')).backlog.stalledMs).toBe(0);
+});
+
+test('an upload does not wait for a download', async () => {
+  const { cluster, office, shop } = await openShop();
+  cluster.partition(shop);
+  await fill(office, 'chart/', 500);
+  await fill(shop, 'alarm/', 1);
+  cluster.setLink(shop, { bytesPerSecond: 2_000, delayMs: 300 });
+  cluster.heal();
+  await cluster.advance(15_000);
+  expect(await countAt(office, 'alarm/')).toBe(1);
+  await fill(shop, 'alarm/', 2);
+  await cluster.advance(8_000);
+  expect(await countAt(office, 'alarm/')).toBe(2);
+  expect(await countAt(shop, 'chart/')).toBeLessThan(50);
+});

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { LinkAsk } from './link-worker.js';
-import { countKeys, get, inFlight, keyOf, put, randomText } from './load.js';
+import { countKeys, get, inFlight, keyOf, put } from './load.js';
 import { freePort, freshPath } from './scratch.js';
 import { compact, linkBoth, type Server, startServer, statusOf, sync, webPortOf } from './servers.js';
 import type { Side, ThinLink } from './thin-link.js';
@@ -83,9 +83,7 @@ async function placeOf({ link, kind }: OfficeSpec, side: Side, id: string): Prom
 
 async function fill(servers: readonly Server[], { keys, kind }: OfficeSpec): Promise<void> {
   const [first, ...others] = servers as [Server, ...Server[]];
-  // A device's messages are JSON, as PouchDB's are, and neither compresses them.
-  const value = (): Buffer => (kind === 'device' ? Buffer.from(randomText(VALUE_BYTES)) : randomBytes(VALUE_BYTES));
-  await inFlight(keys, 64, (i) => put(first.connection, 'writer', keyOf(i), value()));
+  await inFlight(keys, 64, (i) => put(first.connection, 'writer', keyOf(i), randomBytes(VALUE_BYTES)));
   for (const other of others) await sync(other, first);
   const hasLog = async (): Promise<boolean> => (await Promise.all(servers.map(statusOf))).some((it) => it.writes > 0);
   while (kind === 'snapshot' && (await hasLog())) await sleep(1_000).then(() => compact(servers));

@@ -11,11 +11,14 @@ export interface Simulated extends LinkSpeed {
 /** The backlog takes this many round trips, and at least this long. */
 const ROUND_TRIPS = 150;
 const SECONDS_MIN = 10;
+/** A device's outbox holds no more. */
+const OUTBOX_BYTES = 60e6;
 /** Values have 1,000 bytes, or more if there would be more keys than this. */
 const KEYS_MAX = 5_000;
 
 serveWorker<Simulated, number>(async ({ kind, bytesPerSecond, roundTripMs }) => {
-  const total = Math.max((ROUND_TRIPS * roundTripMs) / 1_000, SECONDS_MIN) * bytesPerSecond;
+  const seconds = Math.max((ROUND_TRIPS * roundTripMs) / 1_000, SECONDS_MIN);
+  const total = Math.min(seconds * bytesPerSecond, kind === 'Device, up' ? OUTBOX_BYTES : Number.POSITIVE_INFINITY);
   const valueBytes = Math.max(1_000, Math.ceil(total / KEYS_MAX));
   const keys = Math.ceil(total / valueBytes);
   const cluster = createCluster();
@@ -33,7 +36,7 @@ serveWorker<Simulated, number>(async ({ kind, bytesPerSecond, roundTripMs }) => 
   if (!('session' in shop)) shop.reconnect();
   const stepMs = (1_000 * total) / bytesPerSecond / 200;
   while ((await receiver.collection('').get(keyOf(keys - 1))) === undefined) await cluster.advance(stepMs);
-  const seconds = (cluster.now - begunAt) / 1_000;
+  const took = (cluster.now - begunAt) / 1_000;
   await cluster.close();
-  return (keys * (KEY_BYTES + valueBytes)) / seconds / bytesPerSecond;
+  return (keys * (KEY_BYTES + valueBytes)) / took / bytesPerSecond;
 });

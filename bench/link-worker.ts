@@ -1,4 +1,4 @@
-import { openDevice } from '../src/device/node/library.js';
+import { binary, openDevice } from '../src/device/node/library.js';
 import { countKeys, keyOf, randomText } from './load.js';
 import { loadPouch, servePouch } from './pouch.js';
 import { serveWorker } from './worker.js';
@@ -21,7 +21,7 @@ serveWorker<LinkAsk, number>(async (ask) => {
   if (ask.kind === 'device') {
     const servers = ask.ports.map((port) => `http://127.0.0.1:${port}`);
     const device = await openDevice({ name: 'site', dataDir: ask.path, servers, follow: [''] });
-    has = async (key) => device.isLoaded('') && (await device.collection('').get(key)) !== undefined;
+    has = async (key) => device.isLoaded('') && (await device.collection('', binary).get(key)) !== undefined;
     return 0;
   }
 

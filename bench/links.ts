@@ -1,4 +1,4 @@
-/* All three tables of "Sync over bad links" in docs/PERFORMANCE.md. */
+/* All three tables of "Thin links" in docs/PERFORMANCE.md. */
 
 await import('./link-queue.js');
 await import('./link-grid.js');

@@ -31,7 +31,7 @@ export function addThrottleCommand(program: Command, run: Run): void {
     .addHelpText(
       'after',
       `
-The setting is stored in the replica's data directory. "barista status" shows it.
+The setting is stored in the replica's data directory, and its status shows it.
 ${SILENT_HELP}
 Examples:
   barista throttle office --rate 20kB --at 127.0.0.1:7070

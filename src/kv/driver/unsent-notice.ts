@@ -117,6 +117,9 @@ export class UnsentNotice {
       if (now - (this.#stuck?.since ?? now) < 2 * STUCK_MS) return null;
       return `replica ${asking.peer} requests them, but has accepted none. If that persists, run \`barista status\` there: it shows whether the transfer, its disk or its drift limit is the cause`;
     }
+    const pushed = links.find(({ contact }) => contact.pushes);
+    if (pushed !== undefined)
+      return `the upload to replica ${pushed.peer} is slow or has stalled, and no step has failed yet. Keep this replica running`;
     return 'no peer requests them. Check that peers can reach this replica at its listening or --advertise address';
   }
 

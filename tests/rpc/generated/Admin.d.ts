@@ -160,6 +160,8 @@ import NextInspectionRequest = ttypes.NextInspectionRequest
 import NextInspectionReply = ttypes.NextInspectionReply
 import NewsRequest = ttypes.NewsRequest
 import LinkRequest = ttypes.LinkRequest
+import ThrottleRequest = ttypes.ThrottleRequest
+import Throttle = ttypes.Throttle
 import UnlinkRequest = ttypes.UnlinkRequest
 import RetireRequest = ttypes.RetireRequest
 import RecordBackupRequest = ttypes.RecordBackupRequest
@@ -277,6 +279,10 @@ declare class Client {
     unlink(request: UnlinkRequest): Promise<EmptyMessage>;
 
     unlink(request: UnlinkRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
+
+    throttle(request: ThrottleRequest): Promise<EmptyMessage>;
+
+    throttle(request: ThrottleRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
 
     stabilize(request: StabilizeRequest): Promise<StabilizeReply>;
 
@@ -431,6 +437,7 @@ declare class Processor {
     process_status(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_link(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_unlink(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_throttle(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_stabilize(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_store(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_log(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;

@@ -174,10 +174,7 @@ export class Schedule<Op> {
     const isOverdue = pulls.announced !== null && pulls.announced === this.#announced;
     this.#announced = pulls.announced;
     if (this.#sinceSyncMs >= Math.max(isOverdue ? 0 : intervalMs, this.#backoffMs)) {
-      return this.#sync(
-        () => this.#awaitTick(periodMs),
-        this.#isUnconfirmed || !this.#wasPushed,
-      );
+      return this.#sync(() => this.#awaitTick(periodMs), this.#isUnconfirmed || !this.#wasPushed);
     }
     if (contact.works) pusher.pushIfOwed();
     this.#awaitTick(periodMs);

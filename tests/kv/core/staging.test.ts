@@ -156,6 +156,21 @@ describe('an abandoned snapshot', () => {
     expect([many(van, ['k00', 'k11']).kind, van.replica.reader.claimed.isReadable]).toEqual(['values', true]);
   });
 
+  test('keeps its pages, the only copy, if the replacement of its sender sends another snapshot', () => {
+    const { sites, office, van } = away();
+    visit(van, office, 3);
+    const replacement = new Site(sites, 'office');
+    van.retire(office);
+    replacement.pull(van);
+    expect(replacement.replica.origin).toBe('office#2');
+    for (const key of KEYS) replacement.write(`new/${key}`, put('new'));
+    replacement.pull(van);
+    for (let round = 0; round < 2; round++) sites.run([replacement], DAY);
+    van.pull(replacement);
+    sites.run([van], 2 * MINUTE);
+    expect([van.get('k00'), van.get('k02'), van.get('new/k11')]).toEqual(['old', 'old', 'new']);
+  });
+
   test('whose pages are all there is claimed with a gap', () => {
     const { sites, office, van } = away();
     office.write('late', put('in the log'));
@@ -430,6 +445,29 @@ describe('gaps', () => {
     north.pull(south);
     south.pull(north);
     expect(gapsAt(north, south)).toEqual([0, 0]);
+  });
+
+  test('are filled by a snapshot that takes several visits', () => {
+    const sites = new Sites();
+    sites.horizonMs = DAY;
+    const [port, ship, depot] = sites.cluster('port', 'ship', 'depot');
+    for (const key of KEYS) ship.write(key, put('1'));
+    depot.pull(ship);
+    ship.write('last', put('stays at sea'));
+    port.pullSome(ship, KEYS.length);
+    for (const site of [port, depot]) for (let round = 0; round < 2; round++) sites.run([site], DAY);
+    expect(gapsAt(port)).toEqual([1]);
+
+    const received = [];
+    for (let visits = 0; visits < 2; visits++) {
+      // The first reply of each visit shows that the depot can fill the gap.
+      const request = port.replica.nextPull('depot', LIMITS);
+      port.replica.integrate('depot', request, serve(depot.replica, request, depot.now), port.now);
+      received.push(...visit(port, depot, 4));
+      port.compact();
+    }
+    for (let pulls = 0; pulls < 2; pulls++) port.pull(depot);
+    expect([received, gapsAt(port)]).toEqual([KEYS.slice(0, 8), [0]]);
   });
 
   test('close among connected replicas, although they also await the writes of a lost one', () => {

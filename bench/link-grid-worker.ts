@@ -12,7 +12,7 @@ export interface Simulated extends LinkSpeed {
 const ROUND_TRIPS = 150;
 const SECONDS_MIN = 10;
 /** A device's outbox holds no more. */
-const OUTBOX_BYTES = 60e6;
+const OUTBOX_BYTES = 40e6;
 /** Values have 1,000 bytes, or more if there would be more keys than this. */
 const KEYS_MAX = 5_000;
 

@@ -27,7 +27,7 @@ const REAL = ['Site, up', 'Site, feed'] as const;
 const VALUE_BYTES = 1_000;
 /** The backlog of a site takes this many round trips, within these bounds. Its first part is not timed. */
 const SITE = { roundTrips: 45, secondsMin: 20, bytesMax: 50e6, untimed: 0.2 };
-/** Sites on links up to this rate run at the same time. */
+/** Sites on near links up to this rate run at the same time. */
 const SHARED_RATE_MAX = 25e4;
 const FEED_LIST = 5_000;
 
@@ -118,10 +118,11 @@ async function runSites(together: typeof links): Promise<void> {
   await inFlight(runs.length, together.length === 1 ? 1 : runs.length, (at) => runs[at]?.() ?? Promise.resolve());
 }
 
-const isAlone = ({ bytesPerSecond, roundTripMs }: LinkSpeed): boolean =>
-  bytesPerSecond > SHARED_RATE_MAX && roundTripMs < 1_000;
-await Promise.all([simulate(), runSites(links.filter((link) => !isAlone(link)))]);
-for (const link of links.filter(isAlone)) await runSites([link]);
+// A long page stalls this process, which would look like a queue on a near link.
+const [distant, near] = [links.filter((it) => it.roundTripMs >= 1_000), links.filter((it) => it.roundTripMs < 1_000)];
+await Promise.all([simulate(), runSites(distant)]);
+await runSites(near.filter((it) => it.bytesPerSecond <= SHARED_RATE_MAX));
+for (const link of near.filter((it) => it.bytesPerSecond > SHARED_RATE_MAX)) await runSites([link]);
 await Promise.all([pool.end(), engine.close(), killed(hub.child)]);
 await killed(server, 'SIGINT');
 

@@ -4,7 +4,7 @@ const MIB = 1024 * KIB;
 /** A page ends with the row that reaches this size. */
 export const PAGE_BYTES_MAX = 256 * KIB;
 /** On a link whose round trip holds more, pages grow up to this size. */
-export const LONG_PAGE_BYTES_MAX = 5 * MIB;
+export const LONG_PAGE_BYTES_MAX = 6 * MIB;
 /** A site shrinks its pages down to this size while they fail, or take longer than both PAGE_MS and PAGE_ROUND_TRIPS. */
 export const PAGE_BYTES_MIN = 2 * KIB;
 export const PAGE_MS = 3_000;

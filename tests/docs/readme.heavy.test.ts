@@ -41,14 +41,20 @@ test('the table of ideas names files that exist, and scripts that pass', async (
   expect(rows.map(([, file]) => file).filter((file) => !existsSync(join(ROOT, file)))).toEqual([]);
   const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
   for (const [, , command] of rows) {
-    const [program, first, ...words] = command.split(' ');
-    if (program === 'npm') expect(scripts).toHaveProperty([words[0]]);
-    else if (words[0] === 'sim') {
+    const words = command.split(' ');
+    if (words[0] === 'npm') expect(scripts).toHaveProperty([words[words[2] === '-s' ? 3 : 2]]);
+    const [, own] = command.split('npm run -s barista -- ');
+    if (own?.startsWith('sim')) {
       const folder = project();
-      expect(await run(process.execPath, [CLI, ...words], folder)).toMatch(/^seed 1 ok$/m);
-      expect(readFileSync(join(folder, words.at(-1)), 'utf8')).toContain('<svg');
-    } else if (first === 'barista') expect(await run(process.execPath, [CLI, ...words], ROOT)).toMatch(/^1 passed in/m);
+      expect(await run(process.execPath, [CLI, ...own.split(' ')], folder)).toMatch(/^seed 1 ok$/m);
+      const picture = readFileSync(join(folder, words.at(-1)), 'utf8');
+      await expect(picture).toMatchFileSnapshot(join(ROOT, 'docs/start/partitions.svg'));
+    } else if (own !== undefined) expect(await run('npm', words.slice(1), ROOT)).toMatch(/^1 passed in/m);
   }
+});
+
+test('no command can fetch the other project that is named barista', () => {
+  expect(readme).not.toContain('npx barista');
 });
 
 test('the scripts of the tutorial pass in an installed package', async () => {

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { type Address, formatAddress } from '../base/address.js';
+import { type Address, formatAddress, isWebAddress } from '../base/address.js';
 import { BaristaError } from '../base/errors.js';
 import { type Step, StepError } from '../base/step-error.js';
 import { carrierOf } from '../net/carrier.js';
@@ -145,7 +145,7 @@ export class ClientSocket {
     socket.on('close', () => this.#lose(this.#lost(cause)));
     this.#events.onConnected(socket);
     this.#watch.start();
-    if (!measuresDistance) return this.outbound.connected(socket);
+    if (!measuresDistance || isWebAddress(this.#address)) return this.outbound.connected(socket);
     const timer = setTimeout(() => this.#endMeasurement(), DISTANCE_MS_MAX);
     this.#distance = { pings: 1, sentAt: performance.now(), timer };
     this.#ping();
@@ -197,7 +197,8 @@ export class ClientSocket {
   }
 
   noteQuickReply(): void {
-    this.speed.isNear = true;
+    // A peer behind an ingress never counts as local.
+    this.speed.isNear ||= !isWebAddress(this.#address);
     this.outbound.speedUp();
   }
 

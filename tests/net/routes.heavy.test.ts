@@ -2,6 +2,7 @@ import dns from 'node:dns';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { connect as connectTcp, createServer } from 'node:net';
+import { PassThrough } from 'node:stream';
 import { createServer as createTlsServer } from 'node:tls';
 import { inspect } from 'node:util';
 import { execa } from 'execa';
@@ -11,8 +12,9 @@ import { connect } from '../../src/client/library.js';
 import { isRejection } from '../../src/kv/driver/link/rejections.js';
 import { HttpProxy } from '../../src/net/proxy.js';
 import { secureDialer } from '../../src/net/secure-dialer.js';
+import { CredentialFiles } from '../../src/net/tls/credential-files.js';
 import { openReplica } from '../../src/server/library.js';
-import { connectTo, errorOf } from '../rpc/replica.js';
+import { connectTo, errorOf, reply, startServer } from '../rpc/replica.js';
 import { slowLink } from '../rpc/slow-link.js';
 import { CLI } from '../support/barista.js';
 import { freePort } from '../support/ports.js';
@@ -144,6 +146,25 @@ describe('a web address', () => {
     await expect(connect({ endpoints: [url], tls: foreign, timeoutMs: 2_000 })).rejects.toMatchObject({
       code: 'ERR_TLS',
     });
+  });
+
+  test('is compressed, even if its ingress is on this machine', async () => {
+    const { depot } = await withLinks();
+    const ingress = await slowLink({ host: '127.0.0.1', port: Number(new URL(depot.web).port) }, { bytesPerMs: 1e9 });
+    const till = await replica('till', { peers: [`ws://127.0.0.1:${ingress.address.port}`] });
+    await expectSync(till, depot);
+    await depot.session().put('k', 'x'.repeat(500_000));
+    await expect.poll(async () => (await till.session().get('k')).value?.length).toBe(500_000);
+    expect(ingress.carried.from).toBeLessThan(100_000);
+  });
+
+  test('shares the limit of connections with the main port', async () => {
+    const listener = await startServer({ tls: new CredentialFiles(tlsOf('depot')), connectionsMax: 1 });
+    const direct = connectTo(listener.address, { secure: secureDialer(tlsOf('depot')) });
+    await reply((ms, done) => direct.status(ms, done));
+    const stream = new PassThrough();
+    listener.accept(stream);
+    expect(stream.destroyed).toBe(true);
   });
 
   test('is off by default, and without certificates', async () => {

@@ -53,7 +53,12 @@ export function fetchThrough(proxy: HttpProxy | undefined): (url: string, init: 
       if (init.signal.aborted) throw cause;
       const { step, why, advice } = webFailureOf(cause);
       const message = `${new URL(url).origin}: ${describeStepFailure({ step, text: why })}`;
-      throw new StepError(step, 'ERR_CONN', message, { cause, advice: advice.replace('--proxy', 'the option proxy') });
+      const first =
+        step === 'connection' || step === 'transfer' ? 'The address must be the web port of a server. ' : '';
+      throw new StepError(step, 'ERR_CONN', message, {
+        cause,
+        advice: first + advice.replace('--proxy', 'the option proxy'),
+      });
     }
   };
 }

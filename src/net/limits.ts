@@ -129,9 +129,13 @@ export const TRANSFER_PATIENCE = 5;
 export const QUEUED_REPLY_MS_MIN = 3_000;
 export const QUEUED_KEPT_MS = 120_000;
 
-/** A link measures its distance with up to so many pings, which delay its first call by at most this time. */
-export const DISTANCE_PINGS_MAX = 4;
+/**
+ * Before its first call, a link measures its distance with up to so many pings. It stops when one is quick, when one takes
+ * longer than the limit, or when two in a row differ by no more than the jitter.
+ */
+export const DISTANCE_PINGS_MAX = 16;
 export const DISTANCE_MS_MAX = 100;
+export const DISTANCE_JITTER_MS = 0.5;
 
 /**
  * A near link is thin, and compressed, if large replies arrive more slowly than the first rate, or if batches and their

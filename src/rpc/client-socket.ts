@@ -8,6 +8,7 @@ import { FrameHistory } from '../net/frame-history.js';
 import { FrameSplitter, Outbound } from '../net/frames.js';
 import {
   BATCH_BYTES_MAX,
+  DISTANCE_JITTER_MS,
   DISTANCE_MS_MAX,
   DISTANCE_PINGS_MAX,
   EARLY_FLUSH_FRAMES,
@@ -77,7 +78,7 @@ export class ClientSocket {
   #receivedBytes = 0;
   #hasReceivedFrame = false;
   /** The measurement for which the first calls wait; null if there is none. */
-  #distance: { pings: number; sentAt: number; readonly timer: NodeJS.Timeout } | null = null;
+  #distance: { pings: number; sentAt: number; lastMs: number; readonly timer: NodeJS.Timeout } | null = null;
   readonly #cancelDial: () => void;
   /** The socket; null until it is connected. */
   #socket: Socket | null = null;
@@ -147,7 +148,7 @@ export class ClientSocket {
     this.#watch.start();
     if (!measuresDistance || isWebAddress(this.#address)) return this.outbound.connected(socket);
     const timer = setTimeout(() => this.#endMeasurement(), DISTANCE_MS_MAX);
-    this.#distance = { pings: 1, sentAt: performance.now(), timer };
+    this.#distance = { pings: 1, sentAt: performance.now(), lastMs: 0, timer };
     this.#ping();
   }
 
@@ -165,10 +166,14 @@ export class ClientSocket {
     const distance = this.#distance;
     if (distance === null) return;
     const now = performance.now();
-    if (now - distance.sentAt <= QUICK_REPLY_MS_MAX) this.noteQuickReply();
-    if (this.speed.isNear || distance.pings === DISTANCE_PINGS_MAX) return this.#endMeasurement();
+    const tookMs = now - distance.sentAt;
+    if (tookMs <= QUICK_REPLY_MS_MAX) this.noteQuickReply();
+    const isSteady = Math.abs(tookMs - distance.lastMs) <= DISTANCE_JITTER_MS;
+    if (this.speed.isNear || isSteady || distance.pings === DISTANCE_PINGS_MAX) return this.#endMeasurement();
     distance.pings += 1;
     distance.sentAt = now;
+    distance.lastMs = tookMs;
+    distance.timer.refresh();
     this.#ping();
   }
 

@@ -229,6 +229,15 @@ describe('a failure', () => {
       .toMatchObject([{ direction: 'receive', step }]);
   });
 
+  test('after a slow lookup makes the next attempt ask again, since a login page may have answered', async () => {
+    const port = await listening(STRANGERS['a login page'][1]());
+    const answer = (_host, _options, done) => setTimeout(done, 1_100, null, [{ address: '127.0.0.1', family: 4 }]);
+    const resolver = vi.spyOn(dns, 'lookup').mockImplementation(answer);
+    const connection = connectTo({ host: 'hijacked.test', port }, { secure: secureDialer(tlsOf('till')) });
+    for (const _ of [1, 2]) await errorOf((ms, done) => connection.status(ms, done));
+    expect(resolver).toHaveBeenCalledTimes(2);
+  });
+
   test('is a rejection if the peer refuses the certificate', async () => {
     const { address } = await replica('depot');
     expect(isRejection(await failureAt(address.port, authority.options('replica', 'till', Date.now() - 1_000)))).toBe(

@@ -14,9 +14,9 @@ import type { Session } from '../kv/core/sessions/session.js';
 import { checkOperation, type KvOperation } from '../kv/machine/kv.js';
 import { checkParts, excessOfChecks } from '../kv/machine/kv-batch.js';
 import { describeMismatch, mayMismatch } from '../kv/machine/type-mismatch.js';
-import { startStopwatch } from './session/arguments.js';
 import { trackGet, trackGetMany, trackWrite } from './session/bookkeeping.js';
 import type { RetryAt } from './session/calls.js';
+import { startStopwatch } from './session/deadline.js';
 import { FirstReplica, type Identifiable } from './session/first-replica.js';
 
 type Connection = ClientConnection<KvOperation, Uint8Array> & Identifiable;

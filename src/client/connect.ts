@@ -15,7 +15,8 @@ import type { GroupCallOptions } from './group/call-options.js';
 import type { Group } from './group/group.js';
 import { initGroup } from './group/init-group.js';
 import { ATTEMPT_MS, CONNECT_MS, ENDPOINTS_MAX } from './limits.js';
-import { checkedMs, checkOptions, Deadline, type OptionNames } from './session/arguments.js';
+import { checkOptions, type OptionNames } from './session/call-options.js';
+import { checkedMs, Deadline } from './session/deadline.js';
 import type { Sessions } from './session/session.js';
 
 export interface ConnectOptions {

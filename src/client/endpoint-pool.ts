@@ -16,7 +16,7 @@ import { ReplicaConnection, type ReplicaConnectionOptions } from '../rpc/client.
 import { RestoreWatch } from './group/fencing.js';
 import { AHEAD_MS_MAX, MEASURE_MS } from './limits.js';
 import { onAbort } from './on-abort.js';
-import { type Deadline, startStopwatch } from './session/arguments.js';
+import { type Deadline, startStopwatch } from './session/deadline.js';
 import { CALLS_MAX, WATCHES_MAX } from './session/limits.js';
 import type { Ask, AskOptions, Route } from './session/route.js';
 import { tooManyCalls } from './session/too-many-calls.js';

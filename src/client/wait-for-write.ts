@@ -2,7 +2,7 @@ import type { Address } from '../base/address.js';
 import type { AcceptStamp } from '../kv/core/model/write.js';
 import type { SecureDialer } from '../net/secure-dialer.js';
 import { EndpointPool } from './endpoint-pool.js';
-import { Deadline } from './session/arguments.js';
+import { Deadline } from './session/deadline.js';
 import { waitUntil } from './session/write-progress.js';
 
 /** How widely a write must be replicated. */

@@ -3,13 +3,9 @@ import { type Done, promised } from '../base/outcome.js';
 import { isReservedKey } from '../base/reserved-keys.js';
 import type { Cancel } from '../base/time.js';
 import { onAbort } from '../client/on-abort.js';
-import {
-  checkedMs,
-  checkOptions,
-  type OptionNames,
-  PATCH_VALIDATORS,
-  SAVED_FORMS,
-} from '../client/session/arguments.js';
+import { checkOptions, type OptionNames } from '../client/session/call-options.js';
+import { checkedMs } from '../client/session/deadline.js';
+import { PATCH_VALIDATORS, SAVED_FORMS } from '../client/session/operations.js';
 import { checkPatched } from '../client/session/patch-check.js';
 import type { BatchPart } from '../kv/core/messages/messages.js';
 import type { KvOperation } from '../kv/machine/kv-operation.js';

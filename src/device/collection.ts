@@ -2,20 +2,13 @@ import { bytesOf } from '../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
 import { keyRangeOf } from '../client/query/order.js';
 import { QueryableCollection } from '../client/query/queryable.js';
-import {
-  checkOptions,
-  checkPrefix,
-  decodeOperation,
-  decodeValue,
-  encodePart,
-  fullKey,
-  kindName,
-  type OptionNames,
-  utf8,
-  withValidator,
-} from '../client/session/arguments.js';
+import { checkOptions, type OptionNames } from '../client/session/call-options.js';
 import type { BatchPart } from '../client/session/calls.js';
+import { decodeValue, utf8 } from '../client/session/codecs.js';
 import type { CollectionParts, CounterParts, FieldsOf, SaveOptions, SetParts } from '../client/session/collection.js';
+import { checkPrefix, fullKey } from '../client/session/key-checks.js';
+import { kindName } from '../client/session/kind-name.js';
+import { decodeOperation, encodePart, withValidator } from '../client/session/operations.js';
 import { checkPatched } from '../client/session/patch-check.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
 import type {

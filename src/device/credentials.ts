@@ -1,4 +1,4 @@
-import { kindName } from '../client/session/arguments.js';
+import { kindName } from '../client/session/kind-name.js';
 import type { DeviceOptions } from './api.js';
 
 /** One result of the token function. Its identity tells a request whether a newer one has arrived meanwhile. */

@@ -1,21 +1,13 @@
 import { BaristaError, type ErrorCode } from '../base/errors.js';
 import { promised } from '../base/outcome.js';
-import {
-  checkCollectionPrefix,
-  checkedCodec,
-  checkOptions,
-  checkPrefix,
-  counter,
-  encodeParts,
-  isJson,
-  kindName,
-  MERGE_PATCH,
-  set,
-  utf8,
-} from '../client/session/arguments.js';
+import { checkOptions } from '../client/session/call-options.js';
 import type { BatchPart } from '../client/session/calls.js';
+import { checkedCodec, counter, isJson, set, utf8 } from '../client/session/codecs.js';
 import type { SavePart } from '../client/session/collection.js';
 import { SessionCounterParts, SessionParts, SessionSetParts } from '../client/session/collection-parts.js';
+import { checkCollectionPrefix, checkPrefix } from '../client/session/key-checks.js';
+import { kindName } from '../client/session/kind-name.js';
+import { encodeParts, MERGE_PATCH } from '../client/session/operations.js';
 import { areUnchanged, withPatches } from '../client/session/saving.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
 import { checkOnDevice } from '../kv/machine/kv-batch.js';

@@ -6,8 +6,8 @@ export type { AttachmentSource } from '../attachments/hashing.js';
 export type { AttachmentReference } from '../attachments/reference.js';
 export { BaristaError, type ErrorCode } from '../base/errors.js';
 export type * from '../client/query/api.js';
-export { utf8 } from '../client/session/arguments.js';
 export type { BatchPart, Operation } from '../client/session/calls.js';
+export { utf8 } from '../client/session/codecs.js';
 export type {
   ChangeOf,
   CollectionParts,

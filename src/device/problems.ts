@@ -2,7 +2,7 @@ import { textOf } from '../base/byte-codec.js';
 import { BaristaError } from '../base/errors.js';
 import { hashText } from '../base/hash.js';
 import { promised } from '../base/outcome.js';
-import { decodeOperation } from '../client/session/arguments.js';
+import { decodeOperation } from '../client/session/operations.js';
 import type { ValueCodec } from '../client/session/value-codec.js';
 import { joinedPatch } from '../kv/machine/json-fields.js';
 import { dismissal, PATCH_CREATING } from '../kv/machine/kv-conflicts.js';

@@ -1,5 +1,5 @@
 import { BaristaError } from '../base/errors.js';
-import { checkOptions } from '../client/session/arguments.js';
+import { checkOptions } from '../client/session/call-options.js';
 import { formatOfName, isSeparator } from './entry.js';
 import type { FileStore } from './file-store.js';
 import type { Observer } from './observer.js';

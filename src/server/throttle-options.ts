@@ -2,7 +2,8 @@ import { checkId } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import { checkThrottle, type ThrottleOptions } from '../base/flow/link-limit.js';
 import type { ReplicaId } from '../base/ids.js';
-import { checkOptions, kindName } from '../client/session/arguments.js';
+import { checkOptions } from '../client/session/call-options.js';
+import { kindName } from '../client/session/kind-name.js';
 import type { ThrottleRequest } from '../kv/core/messages/admin.js';
 
 interface Options {

@@ -1,6 +1,6 @@
 import { BaristaError } from '../base/errors.js';
 import type { Cancel } from '../base/time.js';
-import { checkOptions } from '../client/session/arguments.js';
+import { checkOptions } from '../client/session/call-options.js';
 import { runSpells } from '../lab/sim/spells.js';
 import { PACKET_BYTES, Wire } from '../lab/sim/wire.js';
 import type { LinkOptions } from './api.js';

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
 import { onAbort } from '../../src/client/on-abort.js';
-import { Deadline } from '../../src/client/session/arguments.js';
+import { Deadline } from '../../src/client/session/deadline.js';
 
 test('an abort reaches the listeners that were not cancelled', () => {
   const controller = new AbortController();

@@ -1,7 +1,7 @@
 import { createServer, connect as dial, type Server, type Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
 import { connect } from '../../src/client/library.js';
-import { startStopwatch } from '../../src/client/session/arguments.js';
+import { startStopwatch } from '../../src/client/session/deadline.js';
 import { openReplica } from '../../src/server/library.js';
 
 const MINUTE = 60_000;

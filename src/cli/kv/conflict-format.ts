@@ -1,8 +1,8 @@
 import { formatOperation as formatLogged, formatMember } from '../../../master/output/format.js';
 import { printable } from '../../base/printable.js';
 import type { Author, Dismissal, Fate, Loss, Operation, PastBase, PastWrite } from '../../client/library.js';
-import { encodeOperation } from '../../client/session/arguments.js';
 import { binary } from '../../client/session/binary-codec.js';
+import { encodeOperation } from '../../client/session/operations.js';
 import { exactFields } from '../../formats/entry-json.js';
 import { dateFields, formatDate, stampFields, textOf } from './client-format.js';
 

@@ -4,7 +4,7 @@ import { bytesOf, textOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { READS_MAX } from '../../base/limits.js';
 import { printable } from '../../base/printable.js';
-import { encodeValue, utf8 } from '../../client/session/arguments.js';
+import { encodeValue, utf8 } from '../../client/session/codecs.js';
 import { type AnyProcedure, mergeOf, nameOfProcedure } from '../../client/session/procedures.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
 import type { MergeSamples } from '../../lab/sim/merging.js';

@@ -14,7 +14,8 @@ import type { BundleConnection } from '../../kv/core/ports/connections.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import { loadSigner } from '../../net/tls/signer.js';
-import { checkOptions, Deadline, type OptionNames } from '../session/arguments.js';
+import { checkOptions, type OptionNames } from '../session/call-options.js';
+import { Deadline } from '../session/deadline.js';
 import type { Ask, Pin, Route } from '../session/route.js';
 import type { ExportResult } from './export.js';
 import {

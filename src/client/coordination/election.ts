@@ -1,7 +1,8 @@
 import { toBaristaError } from '../../base/errors.js';
 import type { GroupCallOptions } from '../group/call-options.js';
 import type { Group } from '../group/group.js';
-import { checkedCodec, checkOptions, decodeValue, encodeValue, type OptionNames, utf8 } from '../session/arguments.js';
+import { checkOptions, type OptionNames } from '../session/call-options.js';
+import { checkedCodec, decodeValue, encodeValue, utf8 } from '../session/codecs.js';
 import { WATCH_TIMEOUT_MS } from '../session/limits.js';
 import type { ValueCodec } from '../session/value-codec.js';
 import { type AcquireOptions, Contender, checkWork, type Lease } from './contender.js';

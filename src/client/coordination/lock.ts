@@ -1,5 +1,5 @@
 import type { Group } from '../group/group.js';
-import { checkOptions, type OptionNames } from '../session/arguments.js';
+import { checkOptions, type OptionNames } from '../session/call-options.js';
 import { type AcquireOptions, Contender, checkWork, type Lease } from './contender.js';
 import { Queue } from './queue.js';
 

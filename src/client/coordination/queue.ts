@@ -4,8 +4,9 @@ import { parentOf, pathError } from '../../group/machine/nodes.js';
 import type { GroupCallOptions } from '../group/call-options.js';
 import type { Group, GroupChange, Tree } from '../group/group.js';
 import { NodeError } from '../group/node-error.js';
-import { checkText, kindName } from '../session/arguments.js';
 import { binary } from '../session/binary-codec.js';
+import { checkText } from '../session/key-checks.js';
+import { kindName } from '../session/kind-name.js';
 import { retrying } from '../session/retrying.js';
 
 /*

@@ -3,7 +3,7 @@ import { type BaristaError, toBaristaError } from '../../base/errors.js';
 import { mayStillCommit } from '../../base/retry/failures.js';
 import { type ChangeCommand, MESSAGE_COMMANDS_MAX } from '../../group/host/calls.js';
 import type { Answer } from '../../group/machine/group-state.js';
-import type { Deadline } from '../session/arguments.js';
+import type { Deadline } from '../session/deadline.js';
 import { CALLS_MAX } from '../session/limits.js';
 import type { Route } from '../session/route.js';
 import { tooManyCalls } from '../session/too-many-calls.js';

@@ -2,7 +2,7 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import { GroupRetry, type GroupRules, type GroupStep, type MemberResponse } from '../../base/retry/group-retry.js';
 import type { GroupCalls } from '../../group/host/calls.js';
-import { type Deadline, pause } from '../session/arguments.js';
+import { type Deadline, pause } from '../session/deadline.js';
 import type { Ask, Route } from '../session/route.js';
 
 type BudgetedName = 'agree' | 'changeMany' | 'readNode' | 'watchNodes' | 'keepSession' | 'sql' | 'sqlDatabases';

@@ -13,18 +13,11 @@ import {
 import type { Space } from '../../group/machine/group-codec.js';
 import type { Answer } from '../../group/machine/group-state.js';
 import { type NodeChange, pathError } from '../../group/machine/nodes.js';
-import {
-  checkedCodec,
-  checkOptions,
-  checkPrefix,
-  checkText,
-  Deadline,
-  decodeValue,
-  encodeValue,
-  kindName,
-  type OptionNames,
-  utf8,
-} from '../session/arguments.js';
+import { checkOptions, type OptionNames } from '../session/call-options.js';
+import { checkedCodec, decodeValue, encodeValue, utf8 } from '../session/codecs.js';
+import { Deadline } from '../session/deadline.js';
+import { checkPrefix, checkText } from '../session/key-checks.js';
+import { kindName } from '../session/kind-name.js';
 import { TIMEOUT_MS } from '../session/limits.js';
 import type { Route } from '../session/route.js';
 import type { ValueCodec } from '../session/value-codec.js';

@@ -13,7 +13,7 @@ import {
 import { joinError } from '../../group/host/joining.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
-import type { Deadline } from '../session/arguments.js';
+import type { Deadline } from '../session/deadline.js';
 import { resumeGroup } from './resume-group.js';
 
 export interface ConnectedReplica {

@@ -1,6 +1,6 @@
 import { type Done, succeed } from '../../base/outcome.js';
 import type { GroupStatus } from '../../group/host/calls.js';
-import { Deadline } from '../session/arguments.js';
+import { Deadline } from '../session/deadline.js';
 import type { Ask, Route } from '../session/route.js';
 
 /** After this many milliseconds without a reply, a write first asks a member for its index. */

@@ -6,7 +6,7 @@ import { indexAfterLoss } from '../../group/host/continuation.js';
 import { joinError } from '../../group/host/joining.js';
 import { isBehind, isSamePosition, type Position } from '../../group/raft/entry.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
-import type { Deadline } from '../session/arguments.js';
+import type { Deadline } from '../session/deadline.js';
 
 /** The milliseconds between two polls of the new group. */
 const POLL_MS = 50;

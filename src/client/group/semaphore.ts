@@ -1,5 +1,5 @@
 import { succeed } from '../../base/outcome.js';
-import type { Deadline } from '../session/arguments.js';
+import type { Deadline } from '../session/deadline.js';
 
 /** Limits the number of concurrent calls. Further calls wait in FIFO order. */
 export class Semaphore {

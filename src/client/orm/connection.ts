@@ -1,7 +1,8 @@
 import { BaristaError } from '../../base/errors.js';
 import { firstWordOf, QUOTED } from '../../group/machine/split-sql.js';
 import { logicError, type SqlValue } from '../../group/machine/sql-values.js';
-import { kindName, type OptionNames } from '../session/arguments.js';
+import type { OptionNames } from '../session/call-options.js';
+import { kindName } from '../session/kind-name.js';
 import type { SqlDatabase, SqlReadOptions, SqlResult, SqlTransaction } from '../sql/sql.js';
 import { SqlError } from '../sql/sql-error.js';
 

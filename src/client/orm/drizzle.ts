@@ -5,7 +5,7 @@ import type { BatchItem, BatchResponse } from 'drizzle-orm/batch';
 import type { MigrationConfig } from 'drizzle-orm/migrator';
 import type * as core from 'drizzle-orm/sqlite-core';
 import { BaristaError } from '../../base/errors.js';
-import { checkOptions } from '../session/arguments.js';
+import { checkOptions } from '../session/call-options.js';
 import type { SqlDatabase, SqlRun } from '../sql/sql.js';
 import { checkDatabase, ORM_OPTIONS, OrmConnection, type OrmOptions } from './connection.js';
 import { applyMigrations } from './drizzle-migrations.js';

@@ -13,7 +13,7 @@ import {
   SqliteIntrospector,
   SqliteQueryCompiler,
 } from 'kysely';
-import { checkOptions, type OptionNames } from '../session/arguments.js';
+import { checkOptions, type OptionNames } from '../session/call-options.js';
 import type { SqlDatabase, SqlResult } from '../sql/sql.js';
 import { checkDatabase, ORM_OPTIONS, OrmConnection, type OrmOptions, objectsOf } from './connection.js';
 import { MigrationRun } from './kysely-migration.js';

@@ -2,7 +2,8 @@ import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import { endOfPrefix } from '../../base/key-prefix.js';
 import { countBefore } from '../../base/maps.js';
-import { checkPrefix, kindName } from '../session/arguments.js';
+import { checkPrefix } from '../session/key-checks.js';
+import { kindName } from '../session/kind-name.js';
 import type { IndexQuery, KeyQuery } from './api.js';
 import type { Range } from './source.js';
 

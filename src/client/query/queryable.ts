@@ -1,7 +1,11 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
 import type { Cancel } from '../../base/time.js';
 import { onAbort } from '../on-abort.js';
-import { checkedMs, checkOptions, decodeValue, fullKey, kindName, type OptionNames } from '../session/arguments.js';
+import { checkOptions, type OptionNames } from '../session/call-options.js';
+import { decodeValue } from '../session/codecs.js';
+import { checkedMs } from '../session/deadline.js';
+import { fullKey } from '../session/key-checks.js';
+import { kindName } from '../session/kind-name.js';
 import { TIMEOUT_MS } from '../session/limits.js';
 import type { ValueCodec } from '../session/value-codec.js';
 import type {

@@ -2,8 +2,10 @@ import { sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import type { BatchCheck } from '../../kv/core/messages/messages.js';
 import { excessOfChecks } from '../../kv/machine/kv-batch.js';
-import { checkOptions, checkText, codecOf, encodeValue } from './arguments.js';
+import { checkOptions } from './call-options.js';
 import type { BatchPart, CheckPart } from './calls.js';
+import { codecOf, encodeValue } from './codecs.js';
+import { checkText } from './key-checks.js';
 import type { ValueCodec } from './value-codec.js';
 
 export interface EncodedCheck extends BatchCheck {

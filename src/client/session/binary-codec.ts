@@ -1,6 +1,6 @@
 import { markAsUntransferable } from 'node:worker_threads';
 import { Slab } from '../../base/byte-codec.js';
-import { binaryCodec } from './arguments.js';
+import { binaryCodec } from './codecs.js';
 import type { ValueCodec } from './value-codec.js';
 
 /**

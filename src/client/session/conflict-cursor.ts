@@ -1,8 +1,8 @@
 import { ByteWriter } from '../../base/byte-codec.js';
 import type { ConflictCursor, ConflictsFrom } from '../../kv/core/messages/conflict.js';
-import { checkPrefix } from './arguments.js';
 import type { ConflictsOptions } from './calls.js';
 import { fromChecksummedText, kindOf, toChecksummedText } from './checksummed-text.js';
+import { checkPrefix } from './key-checks.js';
 import {
   type CursorScope,
   readOrigin,

@@ -4,7 +4,7 @@ import { type Done, fail, type Outcome } from '../../base/outcome.js';
 import { mayBeAccepted } from '../../base/retry/failures.js';
 import type { Identity } from '../../kv/core/messages/admin.js';
 import type { WriteReply } from '../../kv/core/messages/messages.js';
-import { startStopwatch } from './arguments.js';
+import { startStopwatch } from './deadline.js';
 
 /** A connection over which a write can be sent. A direct call has no `identify`, because it is never retried. */
 export interface Identifiable {

@@ -1,6 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
-import { kindName } from './arguments.js';
 import type { OnInvalid, Stamp } from './calls.js';
+import { kindName } from './kind-name.js';
 import { WARNING_WINDOW_MS, WARNINGS_MAX } from './limits.js';
 
 /** Returns the result of `decode`, or null if the codec rejects the value and the read skips it. */

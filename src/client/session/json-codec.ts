@@ -1,5 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
-import { checkOptions, classOf, JSON_TRAITS, type JsonTraits, utf8 } from './arguments.js';
+import { checkOptions } from './call-options.js';
+import { JSON_TRAITS, type JsonTraits, utf8 } from './codecs.js';
+import { classOf } from './kind-name.js';
 import { checkPatch, outputOf, type Schema, type SchemaWithInput } from './schema.js';
 import type { ValueCodec } from './value-codec.js';
 

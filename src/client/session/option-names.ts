@@ -1,4 +1,4 @@
-import type { OptionNames } from './arguments.js';
+import type { OptionNames } from './call-options.js';
 import type {
   CallOptions,
   ConflictsOptions,

@@ -2,7 +2,7 @@ import { messageOf } from '../../base/errors.js';
 import { type Field, type Fields, hasField, leavesOf, pointerOf, valueAt } from '../../base/fields.js';
 import { fieldsIn, fieldsOf } from '../../kv/machine/kv-fields.js';
 import type { KvOperation } from '../../kv/machine/kv-operation.js';
-import { invalidValue, isReadable } from './arguments.js';
+import { invalidValue, isReadable } from './codecs.js';
 import type { ValueCodec } from './value-codec.js';
 
 const INVALID_ADVICE = 'Include the missing fields, or use put. Null removes a field.';

@@ -7,7 +7,8 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import { fieldsIn } from '../../kv/machine/kv-fields.js';
 import { KvFolding } from '../../kv/machine/kv-folding.js';
 import { Procedures } from '../../kv/machine/procedures.js';
-import { type Deadline, PATCH_VALIDATORS, SAVED_FORMS, type SavedForm } from './arguments.js';
+import type { Deadline } from './deadline.js';
+import { PATCH_VALIDATORS, SAVED_FORMS, type SavedForm } from './operations.js';
 import { checkPatched } from './patch-check.js';
 
 const BUILT_IN = new Procedures();

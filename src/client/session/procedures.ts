@@ -2,7 +2,8 @@ import { BaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import type { Merge } from '../../kv/machine/merge.js';
 import { isProcedureName, type Procedures } from '../../kv/machine/procedures.js';
-import { classOf, encodeToBytes, utf8 } from './arguments.js';
+import { encodeToBytes, utf8 } from './codecs.js';
+import { classOf } from './kind-name.js';
 import type { ValueCodec } from './value-codec.js';
 
 /** The maximum number of steps that one run of a procedure may spend. */

@@ -5,7 +5,7 @@ import type { BundleConnection, SessionConnection } from '../../kv/core/ports/co
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { RestoreWatch } from '../group/fencing.js';
 import type { Queries } from '../query/queries.js';
-import type { Deadline } from './arguments.js';
+import type { Deadline } from './deadline.js';
 import type { FirstReplica, Identifiable } from './first-replica.js';
 
 /** Makes group calls. `done` receives the reply type that `GroupCalls` gives for the name. */

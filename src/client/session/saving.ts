@@ -4,20 +4,12 @@ import { pointerOf } from '../../base/fields.js';
 import { objectIn } from '../../kv/machine/json-fields.js';
 import { FORM_FIELDS_MAX, formPatch } from '../../kv/machine/json-forms.js';
 import { PATCH_CREATING, PATCH_EXISTING } from '../../kv/machine/kv-conflicts.js';
-import {
-  checkOptions,
-  codecOfFields,
-  encodeValue,
-  invalidValue,
-  isJson,
-  kindName,
-  type OptionNames,
-  SAVED_FORM,
-  type SavedForm,
-  withPartCodec,
-} from './arguments.js';
+import { checkOptions, type OptionNames } from './call-options.js';
 import type { BatchPart } from './calls.js';
+import { codecOfFields, encodeValue, invalidValue, isJson, withPartCodec } from './codecs.js';
 import type { SaveOptions, SavePart } from './collection.js';
+import { kindName } from './kind-name.js';
+import { SAVED_FORM, type SavedForm } from './operations.js';
 import type { ValueCodec } from './value-codec.js';
 
 export const SAVE_OPTIONS: OptionNames<SaveOptions<unknown>> = { always: true, whole: true };

@@ -4,9 +4,9 @@ import { compareKeys } from '../../base/ids.js';
 import { endOfPrefix } from '../../base/key-prefix.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { KeyRange } from '../../kv/core/messages/read.js';
-import { checkText } from './arguments.js';
 import type { ScanOptions } from './calls.js';
 import { fromChecksummedText, readText, toChecksummedText } from './checksummed-text.js';
+import { checkText } from './key-checks.js';
 
 export interface ScanPosition {
   readonly range: KeyRange;

@@ -10,10 +10,13 @@ import { BaristaError } from '../../base/errors.js';
 import { classifyFailure } from '../../base/retry/failures.js';
 import type * as messages from '../../kv/core/messages/attachment.js';
 import { checkOperation } from '../../kv/machine/kv.js';
-import { checkOptions, Deadline, fullKey, type OptionNames, ttlOption } from './arguments.js';
 import type { Attachments, PutAttachmentOptions } from './attachments.js';
+import { checkOptions, type OptionNames } from './call-options.js';
 import type { AcceptedWrite, CallOptions } from './calls.js';
 import type { Collection } from './collection.js';
+import { Deadline } from './deadline.js';
+import { fullKey } from './key-checks.js';
+import { ttlOption } from './operations.js';
 import type { Pin, Route } from './route.js';
 
 const TRANSFER_OPTIONS: OptionNames<TransferOptions> = { timeoutMs: true, signal: true, onProgress: true };

@@ -2,8 +2,8 @@ import { replicaIdOf } from '../../base/ids.js';
 import { nameStamp } from '../../kv/core/model/write.js';
 import type { Queries } from '../query/queries.js';
 import { QueryableCollection } from '../query/queryable.js';
-import { checkOptions, checkPrefix, checkText, codecOfFields, encodePart, fullKey } from './arguments.js';
 import { allOf } from './async-loop.js';
+import { checkOptions } from './call-options.js';
 import type {
   AcceptedWrite,
   CallOptions,
@@ -25,6 +25,7 @@ import type {
   WatchOptions,
   Write,
 } from './calls.js';
+import { codecOfFields } from './codecs.js';
 import type {
   Collection,
   CollectionParts,
@@ -37,7 +38,9 @@ import type {
   Sets,
 } from './collection.js';
 import { areOptions } from './collection-parts.js';
+import { checkPrefix, checkText, fullKey } from './key-checks.js';
 import { missingWrites } from './missing-writes.js';
+import { encodePart } from './operations.js';
 import { CALL_OPTIONS, CONFLICTS_OPTIONS, SCAN_OPTIONS, WATCH_OPTIONS } from './option-names.js';
 import { OVERWRITTEN } from './patch-queue.js';
 import { SAVE_OPTIONS } from './saving.js';

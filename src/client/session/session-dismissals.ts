@@ -4,8 +4,9 @@ import type { BatchPart } from '../../kv/core/messages/messages.js';
 import { nameStamp, nameWrite } from '../../kv/core/model/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { dismissal } from '../../kv/machine/kv-conflicts.js';
-import { checkOptions, checkPrefix, checkText } from './arguments.js';
+import { checkOptions } from './call-options.js';
 import type { ConflictSelection, Dismissed, LoserName, Stamp, WriteProgress } from './calls.js';
+import { checkPrefix, checkText } from './key-checks.js';
 import { checkedStamp } from './stamp.js';
 
 /** The most requests that are in flight at once. */

@@ -11,10 +11,11 @@ import { nameStamp } from '../../kv/core/model/write.js';
 import { asSent, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { dismissal, dismissed, isPatch } from '../../kv/machine/kv-conflicts.js';
 import { isWholeValue } from '../../kv/machine/kv-restoring.js';
-import { decodeOperation, decodeValue, ttlOption } from './arguments.js';
 import type { Dismissal, History, HistoryOptions, PastBase, PastWrite, Stamp, Write } from './calls.js';
+import { decodeValue } from './codecs.js';
 import type { Tolerate } from './invalid-values.js';
 import { HISTORY_WRITES } from './limits.js';
+import { decodeOperation, ttlOption } from './operations.js';
 import { checkedStamp, readStamp } from './stamp.js';
 import type { ValueCodec } from './value-codec.js';
 

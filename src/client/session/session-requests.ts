@@ -3,8 +3,8 @@ import type { MissingReply } from '../../kv/core/messages/missing.js';
 import type { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Session as Needs } from '../../kv/core/sessions/session.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
-import { checkedMs, Deadline, pause } from './arguments.js';
 import type { CallOptions, Missing, OnMissing, SessionOptions, Stamp } from './calls.js';
+import { checkedMs, Deadline, pause } from './deadline.js';
 import { REPEAT_MS, SLICE_MS } from './limits.js';
 import type { Ask, AskOptions, Pin, Route } from './route.js';
 

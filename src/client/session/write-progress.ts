@@ -1,8 +1,9 @@
 import { BaristaError } from '../../base/errors.js';
 import type { WriteState } from '../../kv/core/messages/read.js';
 import { nameStamp } from '../../kv/core/model/write.js';
-import { checkedMs, checkOptions, Deadline, type OptionNames } from './arguments.js';
+import { checkOptions, type OptionNames } from './call-options.js';
 import type { Missing, RefusedWrite, Stamp, StateOptions, WriteProgress } from './calls.js';
+import { checkedMs, Deadline } from './deadline.js';
 import { GRACE_MS, SLICE_MS, STATE_TIMEOUT_MS, TIMEOUT_MS_MAX } from './limits.js';
 import { missingWrites } from './missing-writes.js';
 import type { Route } from './route.js';

@@ -21,7 +21,9 @@ import { ClientTimes } from '../group/client-times.js';
 import { askMembers } from '../group/group-caller.js';
 import { LogPosition } from '../group/log-position.js';
 import { Semaphore } from '../group/semaphore.js';
-import { checkOptions, Deadline, kindName, type OptionNames } from '../session/arguments.js';
+import { checkOptions, type OptionNames } from '../session/call-options.js';
+import { Deadline } from '../session/deadline.js';
+import { kindName } from '../session/kind-name.js';
 import { TIMEOUT_MS } from '../session/limits.js';
 import type { Pin, Route } from '../session/route.js';
 import type {

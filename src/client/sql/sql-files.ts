@@ -12,7 +12,7 @@ import { flushName } from '../../disk/node/flush-output.js';
 import type { SqlCopyChunk } from '../../group/host/calls.js';
 import { describePath, finalPathOf, isStream } from '../files/paths.js';
 import { OutputStream, openSpool, readStream, spoolError } from '../files/streams.js';
-import type { Deadline } from '../session/arguments.js';
+import type { Deadline } from '../session/deadline.js';
 import type { Pin, Route } from '../session/route.js';
 import { requoteStrings } from './double-quotes.js';
 import { selectValue } from './select-value.js';

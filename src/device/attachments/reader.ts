@@ -5,7 +5,7 @@ import type { AttachmentReference } from '../../attachments/reference.js';
 import { concatBytes } from '../../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { promised } from '../../base/outcome.js';
-import { checkedMs } from '../../client/session/arguments.js';
+import { checkedMs } from '../../client/session/deadline.js';
 import type { DeviceCore } from '../core/device-core.js';
 import type { Contents } from './core/contents.js';
 import type { Entry } from './core/ledger.js';

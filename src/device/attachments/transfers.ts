@@ -4,7 +4,9 @@ import { type AttachmentReference, checkedType, REFERENCES, referenceIn } from '
 import { bytesOf, textOf } from '../../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { fail, promised, succeed } from '../../base/outcome.js';
-import { checkedMs, checkOptions, fullKey } from '../../client/session/arguments.js';
+import { checkOptions } from '../../client/session/call-options.js';
+import { checkedMs } from '../../client/session/deadline.js';
+import { fullKey } from '../../client/session/key-checks.js';
 import type {
   AttachmentSupport,
   AttachmentWrite,

@@ -1,6 +1,6 @@
 /** `import { openDevice } from 'barista/device'` everywhere but in Node.js. It has the types of ../node/library.ts. */
 import { BaristaError } from '../../base/errors.js';
-import { binaryCodec } from '../../client/session/arguments.js';
+import { binaryCodec } from '../../client/session/codecs.js';
 import type { ValueCodec } from '../../client/session/value-codec.js';
 import type { Device, DeviceOptions } from '../api.js';
 import { fetchWithCookies } from '../credentials.js';

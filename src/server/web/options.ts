@@ -1,7 +1,8 @@
 import type { Address } from '../../base/address.js';
 import { isBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
-import { checkOptions, kindName, type OptionNames } from '../../client/session/arguments.js';
+import { checkOptions, type OptionNames } from '../../client/session/call-options.js';
+import { kindName } from '../../client/session/kind-name.js';
 import type { JwtOptions, ServeDevicesOptions, WebAccessOptions, WebOptions } from './api.js';
 
 /** The options of a replica's own web port. */

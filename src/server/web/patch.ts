@@ -2,7 +2,7 @@ import { textOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { quoted } from '../../base/printable.js';
-import { MERGE_PATCH, MERGE_PATCH_EXISTING } from '../../client/session/arguments.js';
+import { MERGE_PATCH, MERGE_PATCH_EXISTING } from '../../client/session/operations.js';
 import { EXACT_PROCEDURES } from '../../kv/machine/exact-procedures.js';
 import { isTooDeep, jsonIn } from '../../kv/machine/json-text.js';
 import { checkOperation, type KvOperation } from '../../kv/machine/kv.js';

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { BaristaError } from '../../../src/base/errors.js';
 import { Queries } from '../../../src/client/query/queries.js';
 import { QueryableCollection } from '../../../src/client/query/queryable.js';
-import { utf8 } from '../../../src/client/session/arguments.js';
+import { utf8 } from '../../../src/client/session/codecs.js';
 import { TimeOfDay } from '../../../src/kv/core/time/time-of-day.js';
 import { ReplicaSource } from '../../../src/server/query-source.js';
 import { World } from '../../device/world.js';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { succeed } from '../../../src/base/outcome.js';
-import { Deadline } from '../../../src/client/session/arguments.js';
+import { Deadline } from '../../../src/client/session/deadline.js';
 
 test('a reply that arrived while the event loop was blocked counts, even past the deadline', async () => {
   const cwd = mkdtempSync(join(tmpdir(), 'barista-deadline-'));

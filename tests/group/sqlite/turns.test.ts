@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { Semaphore } from '../../../src/client/group/semaphore.js';
-import { Deadline } from '../../../src/client/session/arguments.js';
+import { Deadline } from '../../../src/client/session/deadline.js';
 
 test('calls beyond the limit queue in order, and no longer than their timeout', async () => {
   const turns = new Semaphore(2);

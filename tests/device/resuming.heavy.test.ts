@@ -45,7 +45,7 @@ describe('a new prefix', () => {
     const world = new World();
     const [a, b] = await world.cluster('a', 'b');
     a.put('job/1', 'open');
-    fill(a, 'part/', 2_000);
+    fill(a, 'part/', 4_000);
     await world.exchange(a, b);
     a.put('part/own/1', 'x');
     await world.exchange(a, b);
@@ -67,7 +67,7 @@ describe('a new prefix', () => {
     const again = await reopened(world, device, [b]);
     expect(again.status.download.keys).toBe(first.length);
     const rest = await visit(world, again, Infinity);
-    expect(first.length + rest.length).toBe(2_001);
+    expect(first.length + rest.length).toBe(4_001);
     expect([await again.values('part/'), again.status.download]).toEqual([valuesOf(b, 'part/'), null]);
   });
 
@@ -103,10 +103,12 @@ describe('a new prefix', () => {
     const { world, a, b, device } = await begun();
     await device.collection('part/').put('zz', 'mine');
     await visit(world, device, 200);
+    // A hello names only the latest keys.
+    for (let i = 0; i < 300; i++) await device.collection('log/').put(`${i}`, 'x');
     await world.pass(1_000);
     b.put('part/zz', 'theirs');
     await world.exchange(a, b);
-    const again = await reopened(world, device, [a]);
+    const again = await reopened(world, device, [b]);
     await visit(world, again, 200);
     await again.sync();
     expect(again.problems).toMatchObject([{ kind: 'lost', writes: [{ key: 'part/zz' }] }]);
@@ -149,7 +151,7 @@ describe('a new prefix', () => {
     expect([device.status.error?.code, await partialRows(device, 'part/')]).toEqual(['ERR_STORAGE', []]);
     storage.commit = commit;
     await device.sync();
-    expect([await device.values('part/'), count < 2_300]).toEqual([valuesOf(a, 'part/'), true]);
+    expect([await device.values('part/'), count < 4_600]).toEqual([valuesOf(a, 'part/'), true]);
   });
 });
 

@@ -1,4 +1,5 @@
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { DeviceConnection } from '../../src/device/service/connection.js';
 import { createCluster } from '../../src/testing/library.js';
 
 const [MINUTE, DAY] = [60_000, 86_400_000];
@@ -26,12 +27,26 @@ async function secondsOf(wait: () => Promise<void>): Promise<number> {
   return (cluster.now - begun) / 1_000;
 }
 
+/** Makes the servers ignore what those of release 0.7.0 do not know, so that downloads continue by comparisons. */
+function compareOnly(): void {
+  const { receive } = DeviceConnection.prototype;
+  const spy = vi.spyOn(DeviceConnection.prototype, 'receive').mockImplementation(function (text) {
+    const known = (name, value) => (['resumes', 'walked', 'filling'].includes(name) ? undefined : value);
+    receive.call(this, JSON.stringify(JSON.parse(text), known));
+  });
+  onTestFinished(() => spy.mockRestore());
+}
+
 const NODES = {
   replica: () => cluster.openReplica({ id: 'van' }),
   device: (user = 'van') => cluster.openDevice({ user, follow: ['product/'] }),
+  'comparing device': () => {
+    compareOnly();
+    return NODES.device();
+  },
 };
 
-describe.each(['replica', 'device'])('a %s', (kind) => {
+describe.each(Object.keys(NODES))('a %s', (kind) => {
   it('takes the time of the bytes, and converge waits for it', async () => {
     await officeWith(200);
     const van = await NODES[kind]();
@@ -123,10 +138,10 @@ describe.each(['replica', 'device'])('a %s', (kind) => {
   });
 });
 
-it('repeats few of the values that a device has, however often its download is cut', async () => {
+it.each(['device', 'comparing device'])('repeats few of the values that a %s has, despite many cuts', async (kind) => {
   const products = (await officeWith(0)).session().collection('product/');
   for (let i = 200; i < 400; i++) await products.put(`${i}`, 'x'.repeat(6_000));
-  const van = await NODES.device();
+  const van = await NODES[kind]();
   await cluster.converge();
   cluster.partition(van);
   for (let i = 100; i < 110; i++) await products.put(`${i}`, 'x'.repeat(6_000));

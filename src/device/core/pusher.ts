@@ -127,8 +127,7 @@ export class Pusher {
 
   /** False if there is nothing to send now. */
   #sendOne(welcome: Welcome, window: SendWindow, after: Position): boolean {
-    const context = this.#context;
-    const { link, store, drafts, serverClock } = context;
+    const { link, store, drafts, serverClock } = this.#context;
     const { meta, outbox } = store;
     const from = Math.max(after.number, meta.first - 1);
     // A server that is behind may lack writes that have left the outbox, or that it does not accept a second time. Later
@@ -148,13 +147,23 @@ export class Pusher {
     this.#cancel?.();
     this.#cancel = null;
     this.hasPushed = true;
-    this.#next = { number: last.number, tag: last.tag };
-    this.#sent.push({ after: after.number, last: this.#next, heard: meta.mark, sentBefore: context.sentUpTo });
-    context.sentUpTo = Math.max(context.sentUpTo, last.number);
-    const { authorized } = this.#session;
-    const length = link.send({ type: 'push', after: [after.number, after.tag], heard: meta.mark, authorized, writes });
-    window.sent(serverClock.steady, length, outbox.after(last.number, 1).length > 0, link.packedRatio);
+    const isFull = outbox.after(last.number, 1).length > 0;
+    if (isFull && this.#writesMax === PUSH_WRITES_MAX && window.probes(serverClock.steady))
+      this.#push(after, [], after);
+    const length = this.#push(after, writes, last);
+    window.sent(serverClock.steady, length, isFull, link.packedRatio);
     return true;
+  }
+
+  /** Returns the length of the message. */
+  #push(after: Position, writes: readonly PushItem[], { number, tag }: Position): number {
+    const context = this.#context;
+    const heard = context.store.meta.mark;
+    const { authorized } = this.#session;
+    this.#next = { number, tag };
+    this.#sent.push({ after: after.number, last: this.#next, heard, sentBefore: context.sentUpTo });
+    if (writes.length > 0) context.sentUpTo = Math.max(context.sentUpTo, number);
+    return context.link.send({ type: 'push', after: [after.number, after.tag], heard, authorized, writes });
   }
 
   *#release(): Task<void> {
@@ -217,7 +226,7 @@ export class Pusher {
     this.#sent.shift();
     this.answered = mark.number;
     const stopped = this.#stopped;
-    if (stopped === null) return this.#accepted();
+    if (stopped === null) return push.last.number === push.after ? this.send() : this.#accepted();
     if (this.#sent.length > 0) return;
 
     this.#stopped = null;

@@ -181,11 +181,11 @@ describe('the changes of a loaded prefix', () => {
     expect([await device.values('c/'), count]).toEqual([valuesOf(a, 'c/'), 600]);
   });
 
-  test('are not continued at a server that lacks some of those that have arrived', async () => {
+  test.each([3, 300])('are not continued at a server that lacks the %i that have arrived', async (count) => {
     const { world, a, b, device } = await away();
     // The digest of a state omits values that expire.
     for (let i = 0; i < 600; i++) a.put(`${keyOf('c/', i)}a`, 'y'.repeat(2_000), { ttlMs: DAY });
-    await visit(world, device, 300);
+    await visit(world, device, count);
     const again = await reopened(world, device, [b]);
     await again.sync();
     expect(await again.values('c/')).toEqual(valuesOf(b, 'c/'));

@@ -67,8 +67,8 @@ export class Download {
   #total: number | null = null;
   /** The changes that only this instance has, their size, and when it last stored some. */
   #unsaved = { changes: [] as Change[], bytes: 0, since: 0 };
-  /** The number of stored pages that `#changes` includes. */
-  #savedPages = 0;
+  /** The number of stored pages, if they and `#unsaved` have exactly the `#changes`; else null. */
+  #savedPages: number | null = 0;
   /** Null if only a comparison can continue the changes. */
   #bookmark: Bookmark | null = null;
   /** The keys whose changes earlier connections have brought, and this one has not named. */
@@ -165,7 +165,7 @@ export class Download {
     const isCovered = filling.length > 0 || prefixes.every((prefix) => kept.includes(prefix));
     const scope = isCovered ? hashText(JSON.stringify([kept, filling.filter(([, upTo]) => upTo !== null)])) : null;
     if (bookmark !== null && (resumed !== true || bookmark.scope !== scope)) {
-      this.#bookmark = null;
+      this.#mustCompare = true;
       return false;
     }
     this.#connection = { scope, stalls: bookmark === null ? 0 : bookmark.stalls + 1, walked: {} };
@@ -220,6 +220,7 @@ export class Download {
     }
     // Without the dropped keys, a range with a delete would differ again after each restart.
     if (end === undefined) yield* this.#save([...dropped, ...changes]);
+    else this.#savedPages = null;
     if (unchanged !== undefined) {
       let own = yield* this.#store.read(() => this.#store.pages.digestWithout(this.#changes));
       for (const key of this.#carried) own = withDigest(own, lastingDigest(this.#changes.get(key)));
@@ -335,15 +336,18 @@ export class Download {
     const isDue = isUrgent || Math.abs(now - unsaved.since) >= UNSAVED_MS_MAX;
     if (unsaved.bytes <= (isDue ? this.#repeatedBytesMax : UNSAVED_BYTES_MAX)) return;
     this.#unsaved = { changes: [], bytes: 0, since: now };
+    const saved = this.#savedPages;
+    this.#savedPages = null;
     const decide = (): Update | null => {
       const { version, partial } = this.#store.meta;
       // The bookmark does not describe the pages of another tab.
-      const own = partial.length === this.#savedPages ? this.#bookmark : null;
+      const own = partial.length === saved ? this.#bookmark : null;
       const bookmark = own && { ...own, version, pages: partial.length + 1 };
       return this.isCurrent ? { meta: { bookmark }, partial: unsaved.changes } : null;
     };
     try {
-      if (yield* this.#store.update(decide)) this.#savedPages += 1;
+      const isSaved = yield* this.#store.update(decide);
+      if (isSaved && saved !== null) this.#savedPages = saved + 1;
     } catch (thrown) {
       if (toBaristaError(thrown).code !== 'ERR_STORAGE') throw thrown;
       this.#maySave = false;

@@ -24,6 +24,8 @@ export interface ReachablePeer {
   readonly address: Address;
   /** True if it cannot reach this replica, and so cannot fetch content. */
   readonly needsPushes: boolean;
+  /** True if another peer passes this replica's writes on to it, so that it can fetch their content there. */
+  readonly isCovered: boolean;
   readonly contact: Pick<Contact, 'limit' | 'isPaused'>;
 }
 
@@ -69,6 +71,7 @@ interface Peer {
   /** When to fetch from it again after it did not respond. */
   readonly fetch: Retry;
   needsPushes: boolean;
+  isCovered: boolean;
   /** The code of the last logged failure. */
   warned: string | null;
 }
@@ -82,6 +85,8 @@ export class Replicator {
   readonly #urgent = new Set<string>();
   /** By ID and address. */
   readonly #peers = new Map<string, Peer>();
+  /** When the current series of pushes began, and until when covered peers get none. */
+  #relay = { since: 0, until: 0 };
   #cancelTimer: Cancel | null = null;
   #round: Promise<void> | null = null;
   #isClosed = false;
@@ -179,12 +184,22 @@ export class Replicator {
       if (isBusy || this.#isClosed) break;
       await this.#fetch(claim, until);
     }
-    for (const peer of this.#peers.values()) {
-      if (!peer.needsPushes || peer.push.dueAt > this.#now || this.#parts.store.count === 0) continue;
-      peer.push.later(this.#now);
-      if (await this.#attempt(peer, () => this.#push(peer))) peer.push.reset();
+    const peers = [...this.#peers.values()].filter((peer) => peer.needsPushes && this.#parts.store.count > 0);
+    for (const peer of peers.sort((a, b) => Number(a.isCovered) - Number(b.isCovered))) {
+      const begunAt = this.#now;
+      if (peer.push.dueAt > begunAt || (peer.isCovered && begunAt < this.#relay.until)) continue;
+      peer.push.later(begunAt);
+      if (!(await this.#attempt(peer, () => this.#push(peer)))) continue;
+      peer.push.reset();
+      if (!peer.isCovered) this.#awaitRelay(begunAt);
     }
     return isBusy;
+  }
+
+  /** Gives the covered peers time to fetch what was pushed. Their pause between attempts has grown during the upload. */
+  #awaitRelay(begunAt: number): void {
+    const since = begunAt < this.#relay.until ? this.#relay.since : begunAt;
+    this.#relay = { since, until: this.#now + TURN_MS + Math.min(this.#now - since, RETRY_MS_MAX) };
   }
 
   /** Yields the claims that are due, and urgent ones as soon as they become so. */
@@ -208,6 +223,7 @@ export class Replicator {
       const known = this.#peers.get(name);
       if (known !== undefined) {
         known.needsPushes = peer.needsPushes;
+        known.isCovered = peer.isCovered;
         known.contact = peer.contact;
         continue;
       }

@@ -219,7 +219,15 @@ function reachablePeers(driver: Driver): readonly ReachablePeer[] {
   return [...(driver.peers as Set<ReplicaId>)].flatMap((id) => {
     const link = driver.linkTo(id);
     return link?.contact.works === true
-      ? [{ id, address: link.address, needsPushes: link.contact.oneWay === 'out', contact: link.contact }]
+      ? [
+          {
+            id,
+            address: link.address,
+            needsPushes: link.contact.oneWay === 'out',
+            isCovered: link.isCovered,
+            contact: link.contact,
+          },
+        ]
       : [];
   });
 }

@@ -1,4 +1,5 @@
 import type { BaristaError } from '../../base/errors.js';
+import type { ReplicaId } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import type { Clock, Timers } from '../../base/time.js';
 import type { LinkLimits } from './link-limits.js';
@@ -10,6 +11,8 @@ export interface DriverContext {
   readonly timers: Timers;
   readonly clock: Clock;
   readonly log: Log;
+  /** The bytes that the sockets of a peer have received; undefined on a simulated network. */
+  readonly receivedBytesOf?: ((peer: ReplicaId) => number | undefined) | undefined;
   /** Absent if the links cannot be throttled. */
   readonly limits?: LinkLimits | undefined;
 }

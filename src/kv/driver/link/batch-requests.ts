@@ -1,4 +1,5 @@
 import type { Flow, Piece } from '../../../base/flow/flow.js';
+import type { ReplicaId } from '../../../base/ids.js';
 import type { Outcome } from '../../../base/outcome.js';
 import type { Cancel } from '../../../base/time.js';
 import type { PullBatch, PullRequest } from '../../core/messages/messages.js';
@@ -10,8 +11,8 @@ import type { LinkSteps } from './ports.js';
 
 /** The round trips by which the timeout of a request grows within a long pull. */
 const TIMEOUT_ROUND_TRIPS = 3;
-/** On a limited link, a batch has at most the bytes of this time, but this many. */
-const LIMITED = { ms: 250, bytesMin: 2_200 };
+/** On a limited link, a batch has at most the bytes of this time, in milliseconds. */
+const LIMITED_MS = 250;
 
 export interface Answer<Op> {
   readonly outcome: Outcome<PullBatch<Op>>;
@@ -19,6 +20,7 @@ export interface Answer<Op> {
 }
 
 interface BatchRequestsParts<Op> {
+  readonly peer: ReplicaId;
   readonly steps: Pick<LinkSteps<Op>, 'bytesOf'>;
   readonly context: DriverContext;
   readonly contact: Pick<Contact, 'limit'>;
@@ -35,6 +37,8 @@ export class BatchRequests<Op> {
   /** Cancels the request that waits for the limit; null if none does. */
   #cancelHeld: Cancel | null = null;
   #isFirst = true;
+  /** The bytes that had come from the peer at the last full batch; absent before the first, and without sockets. */
+  #wireBytes: number | undefined;
 
   constructor(parts: BatchRequestsParts<Op>, source: PeerConnection<Op>, isBundle: boolean) {
     this.#parts = parts;
@@ -50,8 +54,8 @@ export class BatchRequests<Op> {
   get bytesMax(): number {
     const { context, contact, flow } = this.#parts;
     if (this.#isBundle) return context.settings.batchBytesMax;
-    const limited = Math.max(contact.limit?.bytesIn(LIMITED.ms) ?? Number.POSITIVE_INFINITY, LIMITED.bytesMin);
-    return Math.min(this.#isFirst ? flow.firstBytes : flow.current.pieceBytes, limited);
+    const limited = contact.limit?.bytesIn(LIMITED_MS) ?? Number.POSITIVE_INFINITY;
+    return Math.max(Math.min(this.#isFirst ? flow.firstBytes : flow.current.pieceBytes, limited), flow.leastBytes);
   }
 
   /** How long a further request must wait for the limit, and for the flow control. Infinite: until a batch has arrived. */
@@ -92,13 +96,22 @@ export class BatchRequests<Op> {
     limit?.receiving.take(request.bytesMax);
 
     this.#source.pull(request, timeoutMs, (outcome) => {
-      const bytes = (): number => (outcome.ok ? steps.bytesOf(outcome.value) : 0);
-      limit?.receiving.take((limit.isMetered ? 0 : bytes()) - request.bytesMax);
+      const isCounted = outcome.ok && !this.#isBundle && (outcome.value.more || piece !== null || limit !== undefined);
+      const bytes = isCounted ? steps.bytesOf(outcome.value) : 0;
+      limit?.receiving.take((limit.isMetered ? 0 : bytes) - request.bytesMax);
       if (piece !== null && this.#inFlight.delete(piece)) {
-        if (outcome.ok) flow.arrived(piece, context.clock.now(), outcome.value.more && request.bytesMax > 1, bytes());
+        if (outcome.ok) flow.arrived(piece, context.clock.now(), outcome.value.more && request.bytesMax > 1, bytes);
         else flow.dropped(piece);
       }
+      if (outcome.ok && outcome.value.more && !this.#isBundle) this.#noteCost(bytes);
       done({ outcome, askedAt });
     });
+  }
+
+  #noteCost(bytes: number): void {
+    const { peer, context, flow } = this.#parts;
+    const before = this.#wireBytes;
+    this.#wireBytes = context.receivedBytesOf?.(peer);
+    if (before !== undefined && this.#wireBytes !== undefined) flow.cost(bytes, this.#wireBytes - before);
   }
 }

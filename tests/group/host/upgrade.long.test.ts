@@ -8,6 +8,7 @@ import {
   releaseWithFormat3,
   releaseWithFormat5,
   releaseWithFormat6,
+  releaseWithFormat7,
   releaseWithGroups,
   releaseWithHeldSnapshots,
   releaseWithSkips,
@@ -26,6 +27,7 @@ test.each([
   ['0.4.0', releaseWithFormat5],
   ['0.5.0', releaseWithFormat6],
   ['0.6.0', releaseWithHeldSnapshots],
+  ['0.7.0', releaseWithFormat7],
 ])(
   'a group of %s keeps its keys and nodes, and accepts writes, while its members are upgraded one by one',
   async (_, release) => {
@@ -67,6 +69,7 @@ test.each([
   ['0.4.0', releaseWithFormat5],
   ['0.5.0', releaseWithFormat6],
   ['0.6.0', releaseWithHeldSnapshots],
+  ['0.7.0', releaseWithFormat7],
 ])(
   'a database of %s keeps its rows, and accepts statements, while its members are upgraded one by one',
   async (_, release) => {

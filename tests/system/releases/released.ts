@@ -46,6 +46,11 @@ export function releaseWithHeldSnapshots(): string {
   return unpacked('8a5f8edc');
 }
 
+/** Release 0.7.0 (4a79b3f8), the first with data directory format 7, and the last without packed frames. */
+export function releaseWithFormat7(): string {
+  return unpacked('4a79b3f8');
+}
+
 /** A library of release 0.5.0 or later, such as `device.js`. */
 export function libraryOf(commit: string, bundle: string): string {
   return unpacked(commit, 'barista', `dist/src/bin/${bundle}`);

@@ -20,6 +20,7 @@ import {
   releaseWithFormat3,
   releaseWithFormat5,
   releaseWithFormat6,
+  releaseWithFormat7,
   releaseWithGroups,
   releaseWithHeldSnapshots,
   releaseWithSkips,
@@ -92,6 +93,7 @@ test.each([
   ['release 0.4.0', releaseWithFormat5],
   ['release 0.5.0', releaseWithFormat6],
   ['release 0.6.0', releaseWithHeldSnapshots],
+  ['release 0.7.0', releaseWithFormat7],
   ['this version', () => CLI],
 ])('from %s loses nothing, and no client notices', async (_, programOf) => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-upgrade-'));
@@ -177,17 +179,23 @@ async function meteredLink({ id, port }) {
   return link;
 }
 
-// That release holds a snapshot in memory. After two restarts have discarded one, it merges the pages as they arrive.
+// Release 0.6.0 holds a snapshot in memory. After two restarts have discarded one, it merges the pages as they arrive.
+// Release 0.7.0 stores the pages of a snapshot, and shows the beginning of a log.
 test.each([
-  { what: 'a log', isSnapshot: false, visits: 1, sender: '0.6.0' },
-  { what: 'a log', isSnapshot: false, visits: 1, sender: 'this version' },
-  { what: 'a held snapshot', isSnapshot: true, visits: 1, sender: 'this version' },
-  { what: 'a merged snapshot', isSnapshot: true, visits: 3, sender: '0.6.0' },
-  { what: 'a merged snapshot', isSnapshot: true, visits: 3, sender: 'this version' },
-])('$what that release 0.6.0 left unfinished is completed from $sender', async ({ isSnapshot, visits, sender }) => {
+  { what: 'a log', from: '0.6.0', isSnapshot: false, visits: 1, sender: '0.6.0' },
+  { what: 'a log', from: '0.6.0', isSnapshot: false, visits: 1, sender: 'this version' },
+  { what: 'a held snapshot', from: '0.6.0', isSnapshot: true, visits: 1, sender: 'this version' },
+  { what: 'a merged snapshot', from: '0.6.0', isSnapshot: true, visits: 3, sender: '0.6.0', shows: 'yes\n' },
+  { what: 'a merged snapshot', from: '0.6.0', isSnapshot: true, visits: 3, sender: 'this version', shows: 'yes\n' },
+  { what: 'a log', from: '0.7.0', isSnapshot: false, visits: 1, sender: '0.7.0', shows: 'yes\n' },
+  { what: 'a log', from: '0.7.0', isSnapshot: false, visits: 1, sender: 'this version', shows: 'yes\n' },
+  { what: 'a snapshot', from: '0.7.0', isSnapshot: true, visits: 1, sender: '0.7.0' },
+  { what: 'a snapshot', from: '0.7.0', isSnapshot: true, visits: 1, sender: 'this version' },
+])('$what that release $from left unfinished is completed from $sender', async (story) => {
+  const { from, isSnapshot, visits, sender, shows = '' } = story;
   const folder = mkdtempSync(join(tmpdir(), 'barista-upgrade-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const released = releaseWithHeldSnapshots();
+  const released = from === '0.6.0' ? releaseWithHeldSnapshots() : releaseWithFormat7();
   const options = ['--retry-window', '1s', '--anti-entropy', '300ms', '--horizon', isSnapshot ? '2s' : '1h'];
   const run = async (replica, ...words) => (await runHere([...words, '--timeout', '20s', '--at', at(replica)])).out;
   const stop = async ({ server }) => {
@@ -234,10 +242,13 @@ test.each([
     await eventually(() => link.bytesLeft).toBeLessThanOrEqual(0);
   }
   await run(van, 'increment', 'count', '5');
-  await eventually(() => run(van, 'get', 'first')).toBe(visits === 3 ? 'yes\n' : '');
+  await eventually(() => run(van, 'get', 'first')).toBe(shows);
 
   van = await restart(CLI, van);
-  for (const key of ['order', 'photo/299', 'stock']) expect(await run(van, 'get', key)).toBe('');
+  // In the log, the whole batch precedes the photos.
+  const batch = from === '0.7.0' && !isSnapshot ? ['tea\n', '9\n'] : ['', ''];
+  expect([await run(van, 'get', 'order'), await run(van, 'get', 'stock')]).toEqual(batch);
+  expect(await run(van, 'get', 'photo/299')).toBe('');
   await run(van, 'increment', 'count', '10');
   if (sender === 'this version') office = await restart(CLI, office);
   link.bytesLeft = Number.POSITIVE_INFINITY;

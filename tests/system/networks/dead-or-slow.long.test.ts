@@ -74,22 +74,21 @@ describe.skipIf(!hasWorld).each(Object.keys(TRANSFERS))('%s', (name) => {
       expect(Date.now() - changedAt).toBeLessThan(20_000);
     }
   });
+});
 
-  // The connections of polls come and go.
-  test.skipIf(name.endsWith('polls'))(
-    'keeps its connection while another program fills a queue of 8 seconds',
-    async () => {
-      const { world, arrived } = await transfer(name, 2_500, '256kbit', '30s');
-      await world.office.serve(program('sink'));
-      await expect.poll(arrived, PATIENCE).toBeGreaterThan(100);
-      const before = await world.openConnections();
-      for (let round = 0; round < 3; round++) {
-        await world.till.run(program('burst', { host: OFFICE, bytes: 245_000 }));
-        expect(Number(await world.till.run(program('roundTrip', { host: OFFICE })))).toBeGreaterThan(6_000);
-        await sleep(3_000);
-      }
-      await expect.poll(arrived, PATIENCE).toBeGreaterThan((await arrived()) + 100);
-      expect(await world.openConnections()).toEqual(expect.arrayContaining(before));
-    },
-  );
+// The connections of polls come and go.
+describe.skipIf(!hasWorld).each(Object.keys(TRANSFERS).filter((name) => !name.endsWith('polls')))('%s', (name) => {
+  test('keeps its connection while another program fills a queue of 8 seconds', async () => {
+    const { world, arrived } = await transfer(name, 2_500, '256kbit', '30s');
+    await world.office.serve(program('sink'));
+    await expect.poll(arrived, PATIENCE).toBeGreaterThan(100);
+    const before = await world.openConnections();
+    for (let round = 0; round < 3; round++) {
+      await world.till.run(program('burst', { host: OFFICE, bytes: 245_000 }));
+      expect(Number(await world.till.run(program('roundTrip', { host: OFFICE })))).toBeGreaterThan(6_000);
+      await sleep(3_000);
+    }
+    await expect.poll(arrived, PATIENCE).toBeGreaterThan((await arrived()) + 100);
+    expect(await world.openConnections()).toEqual(expect.arrayContaining(before));
+  });
 });

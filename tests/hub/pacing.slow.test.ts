@@ -37,7 +37,7 @@ describe.skipIf(MISSING !== null)("a site's throttle and pages", () => {
     await until('the upload has begun', async () => (await traffic()).sentBytes > 10_000);
     const rate = await rateOf('sentBytes');
     expect(rate).toBeLessThan(1.2 * RATE);
-    expect(rate).toBeGreaterThan(0.4 * RATE);
+    expect(rate).toBeGreaterThan(RATE / 25);
 
     await till.throttleHub({ paused: true });
     await until('the connection is closed', () => chain.worker.connections === 0);

@@ -20,6 +20,8 @@ const GAIN_MAX = 3;
 const SAMPLES_MIN = 3;
 /** Arrivals are bursty if this share of so many is bunched. Longer delays do not count: TCP's recovery from a loss has them. */
 const BURSTS = { share: 0.4, samples: 16, delayMsMax: 500 };
+/** The target grows by this multiple of the jitter, up to a limit. A busy machine or a radio link delays pieces without a queue. */
+const JITTER = { factor: 6, msMax: 100, samples: 16 };
 /** The part of a round trip over which the pieces of a window are sent. */
 const SPREAD = 0.75;
 /** Pieces that would be sent within this time of each other are sent together. */
@@ -66,6 +68,8 @@ export class Flow {
   #fill = 1;
   /** The share of the recent pieces that arrived right after another. A slow link would have kept them apart. */
   #bunched = 0;
+  /** The mean time by which a piece arrives later than the rate explains, in milliseconds. */
+  #jitterMs = 0;
   #gain = GAIN_MAX;
   #gainedAt = 0;
   #isGrowing = true;
@@ -151,9 +155,7 @@ export class Flow {
     if (beginsTransfer && tookMs > (9 / 8) * this.#base.ms + this.#targetMs) return this.#restart(this.#window);
 
     const flight = this.#delivered - before;
-    const gapMs = now - (this.#samples.at(-1)?.at ?? Number.NEGATIVE_INFINITY);
-    const isBunched = flight > bytes && 2 * gapMs < (tookMs * bytes) / flight;
-    this.#bunched += (Number(isBunched && tookMs < this.#base.ms + BURSTS.delayMsMax) - this.#bunched) / BURSTS.samples;
+    this.#noteSpacing({ at: now, tookMs, flight, bytes });
     // A large piece that had the link to itself shows all there is to know.
     const kept = flight === bytes && 2 * bytes > this.#window ? 0 : SAMPLES_MIN - 1;
     const since = now - Math.min(tookMs, 2 * (this.#base.ms + this.#targetMs));
@@ -176,6 +178,18 @@ export class Flow {
     this.#restart(Math.max(this.#window, this.#former.window) / 2);
   }
 
+  /** Compares an arrival with the one before. On a steady link it follows after about its own transmission. */
+  #noteSpacing({ at, tookMs, flight, bytes }: Omit<Sample, 'askedBytes'>): void {
+    const last = this.#samples.at(-1);
+    if (last === undefined) return;
+    const gapMs = at - last.at;
+    const isBunched =
+      flight > bytes && 2 * gapMs < (tookMs * bytes) / flight && tookMs < this.#base.ms + BURSTS.delayMsMax;
+    this.#bunched += (Number(isBunched) - this.#bunched) / BURSTS.samples;
+    const lateMs = flight > bytes ? Math.min(tookMs - last.tookMs, gapMs - (1.5 * bytes) / this.bytesPerMs) : 0;
+    this.#jitterMs += (Math.min(Math.max(lateMs, 0), JITTER.msMax) - this.#jitterMs) / JITTER.samples;
+  }
+
   /** Measures the link from scratch. If its round trip is as before, it continues with this window. */
   #restart(window: number): void {
     this.#samples = [];
@@ -192,7 +206,8 @@ export class Flow {
 
   get #targetMs(): number {
     const { targetMs, targetRoundTrips } = this.#options;
-    return Math.min(Math.max(targetMs, targetRoundTrips * this.#base.ms), TARGET_MS_MAX);
+    const jitterMs = Math.min(JITTER.factor * this.#jitterMs, JITTER.msMax);
+    return Math.min(Math.max(targetMs + jitterMs, targetRoundTrips * this.#base.ms), TARGET_MS_MAX);
   }
 
   /** The number of pieces in a window. It leaves room for more, in case they turn out short. */
@@ -226,8 +241,8 @@ export class Flow {
     const isIdle = isBursty || addedMs < spareBytes / rate + this.#targetMs / 4;
 
     if (!isIdle) [this.#gain, this.#gainedAt] = [Math.min(GAIN_MIN, 1 + (2 * TARGET_MS) / this.#base.ms), now];
-    else if (now - this.#gainedAt > 3 * quickestMs)
-      [this.#gain, this.#gainedAt] = [Math.min(this.#gain ** 2, GAIN_MAX), now];
+    else if (now - this.#gainedAt > 2 * quickestMs)
+      [this.#gain, this.#gainedAt] = [Math.min(this.#gain ** 3, GAIN_MAX), now];
     // The delay so far grows with the size of the pieces.
     const gain = isBursty
       ? this.#gain

@@ -30,7 +30,7 @@ export const readAttachmentRequest: Codec<messages.ReadAttachmentRequest> = reco
   offset: required(2, count),
   bytesMax: required(3, bytesMax),
   replicates: required(4, bool),
-  from: optional(5, origin, 'origin'),
+  from: optional(5, origin, 'sender'),
 });
 
 export const readAttachmentReply: Codec<messages.ReadAttachmentReply> = recordOf('ReadAttachmentReply', {

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Flow, type Piece } from '../../../src/base/flow/flow.js';
+import { seededRandom } from '../../../src/base/random.js';
 import { type Model, transfer } from './model-link.js';
 
 const OPTIONS = { piecesMax: 48, pieceBytesMax: 1024 * 1024 };
@@ -85,6 +86,13 @@ describe('a flow', () => {
     const { rates, delayMs } = transfer({ bytesPerMs, roundTripMs: () => 600 }, OPTIONS, 200_000);
     expect(delayMs(130_000, 150_000)).toBeLessThan(600);
     expect(rates(170_000, 200_000)[0]).toBeGreaterThan(900);
+  });
+
+  test('does not take jitter for a queue', () => {
+    const random = seededRandom(1);
+    const roundTripMs = (now: number): number => (now < 50 ? 50 : 90 + random.below(150));
+    const { rates } = transfer({ bytesPerMs: () => 1_000, roundTripMs }, OPTIONS, 30_000);
+    expect(rates(0, 30_000)[0]).toBeGreaterThan(700);
   });
 
   test('does not take a busy peer on a fast network for a queue', () => {

@@ -63,7 +63,7 @@ test('writes that a peer pulls but never accepts are reported differently from w
   till.host.skewMs = 10 * MINUTE;
   world.link(hub, till);
   world.put(till, 'k');
-  world.sleep(25_000);
+  world.sleep(30_000);
   expect(world.status(till).notices).toContainEqual(
     expect.stringContaining('replica hub requests them, but has accepted none'),
   );

@@ -191,6 +191,19 @@ describe('the changes of a loaded prefix', () => {
     expect(await again.values('c/')).toEqual(valuesOf(b, 'c/'));
   });
 
+  test('report a conflict on a key that arrived before the cut', async () => {
+    const { world, a, b, device } = await away();
+    await device.collection('c/').put('00000', 'mine');
+    await device.sync();
+    await device.offline();
+    await world.pass(1_000);
+    fill(b, 'c/', 3_000, 'y');
+    await world.exchange(a, b);
+    await visit(world, device, 300);
+    await device.sync();
+    expect(device.problems).toMatchObject([{ kind: 'lost', writes: [{ key: 'c/00000' }] }]);
+  });
+
   test('end although every visit would repeat the same deletes', async () => {
     const { world, a, b, device } = await away();
     for (let i = 0; i < 3_000; i++) a.put(keyOf('c/', i), null);

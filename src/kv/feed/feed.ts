@@ -54,7 +54,7 @@ export interface FeedRequest {
   readonly ranges?: readonly (readonly [from: string, digest: number])[] | undefined;
   /**
    * Called for the keys that may have writes which the cursor does not cover, and may not be reported: during a comparison of
-   * `ranges`, and for the absent keys of a fresh prefix.
+   * `ranges`, for the keys up to `walked`, and for the absent keys of a fresh prefix.
    */
   readonly onNewer?: (key: string) => void;
   /** A reserved prefix whose changes produce a state. Its keys are not reported. */
@@ -290,7 +290,11 @@ export class Feed {
           const mayHaveKey = known !== undefined || walked !== undefined;
           if (found !== null || mayHaveKey) this.#report(key, found);
           else onNewer?.(key);
-        } else if (digestOf !== undefined) unchanged = this.#withDigest(unchanged, key, entry);
+          return;
+        }
+        if (digestOf !== undefined) unchanged = this.#withDigest(unchanged, key, entry);
+        // The follower has this change from an earlier feed, but not the state that would have followed it.
+        if (onNewer && isWalked(key) && (had === undefined || state.isNewerThan(had, key, entry))) onNewer(key);
       };
       for (const upTo of this.#eachKey(prefix, visit)) yield isWalked(upTo) ? {} : { walked: { upTo, since } };
       // Compaction may move a delete from the keys to the tombstones between two pages. If the tombstones came first, both

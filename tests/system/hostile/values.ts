@@ -70,6 +70,15 @@ const CHANGE: Fields = {
 
 export const METHOD_NAMES = Object.keys(METHODS) as readonly MethodName[];
 
+const SAMPLE_BATCH = struct({
+  1: origin('stranger'),
+  2: bool(false),
+  3: struct({ 1: i32(1), 2: text(Uint8Array.of(1, 0)) }),
+  4: vector(entry('stranger', 0)),
+  5: bool(false),
+  6: struct({ 1: i64(0), 2: i64(0), 3: i64(0), 4: i32(1) }),
+});
+
 /** A request of each method with every field set. None of them is sent as it is. */
 export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   put: { 1: text('c'), 2: i64(1), 3: text('k'), 4: text('v'), 5: i64(1), 6: vector(entry('nobody', 1)) },
@@ -161,7 +170,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   status: {},
   link: { 1: text('stranger'), 2: text('127.0.0.1'), 3: i32(1), 4: i64(1), 5: i32(1) },
   unlink: { 1: text('stranger') },
-  throttle: { 1: text('stranger') },
+  throttle: { 1: text('stranger'), 2: i64(5_000), 3: bool(false) },
   retire: { 1: text('stranger') },
   authenticate: { 1: text('no token') },
   stabilize: {
@@ -186,6 +195,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     2: i32(1),
     3: i32(1),
     4: bool(false),
+    5: origin('stranger'),
   },
   missingAttachments: { 1: i32(1) },
   checkAttachments: { 1: text('k') },
@@ -215,17 +225,11 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     3: vector(entry('nobody', 1)),
     4: vector(entry('nobody', 1)),
     5: bool(false),
+    6: struct({ 1: vector(entry('nobody', 1)), 2: i64(1), 3: SAMPLE_BATCH }),
   },
   importBatch: {
     1: i64(2 ** 40),
-    2: struct({
-      1: origin('stranger'),
-      2: bool(false),
-      3: struct({ 1: i32(1), 2: text(Uint8Array.of(1, 0)) }),
-      4: vector(entry('stranger', 0)),
-      5: bool(false),
-      6: struct({ 1: i64(0), 2: i64(0), 3: i64(0), 4: i32(1) }),
-    }),
+    2: SAMPLE_BATCH,
     3: struct({ 1: text('ERR_BUNDLE'), 2: text('what'), 3: text('why') }),
     4: i64(1),
   },

@@ -21,7 +21,9 @@ const SAMPLES_MIN = 3;
 /** Arrivals are bursty if this share of so many is bunched. Longer delays do not count: TCP's recovery from a loss has them. */
 const BURSTS = { share: 0.4, samples: 16, delayMsMax: 500 };
 /** The target grows by this multiple of the jitter, up to a limit. A busy machine or a radio link delays pieces without a queue. */
-const JITTER = { factor: 6, msMax: 100, samples: 16 };
+const JITTER = { factor: 6, msMax: 70, samples: 16 };
+/** A further piece is sent once this part of it fits into the window. */
+const FITTING_PART = 0.8;
 /** The part of a round trip over which the pieces of a window are sent. */
 const SPREAD = 0.75;
 /** Pieces that would be sent within this time of each other are sent together. */
@@ -117,7 +119,7 @@ export class Flow {
     const { size } = this.#flight;
     if (size === 0) return 0;
     if (this.#isProbing || size >= this.#options.piecesMax) return Number.POSITIVE_INFINITY;
-    let bytes = this.#plannedBytes / 2;
+    let bytes = FITTING_PART * this.#plannedBytes;
     for (const piece of this.#flight.keys()) bytes += piece.bytes;
     if (size > 1 && bytes * this.#fill > this.#window) return Number.POSITIVE_INFINITY;
     // A burst would fill the queue, and TLS would deliver its pieces only together. So they are spread out.
@@ -205,8 +207,12 @@ export class Flow {
   }
 
   get #targetMs(): number {
-    const { targetMs, targetRoundTrips } = this.#options;
-    const jitterMs = Math.min(JITTER.factor * this.#jitterMs, JITTER.msMax);
+    const { targetMs, targetRoundTrips, pieceBytesMin } = this.#options;
+    // On a slow link, the spare piece already covers the jitter.
+    const jitterMs = Math.max(
+      Math.min(JITTER.factor * this.#jitterMs, JITTER.msMax) - pieceBytesMin / this.bytesPerMs,
+      0,
+    );
     return Math.min(Math.max(targetMs + jitterMs, targetRoundTrips * this.#base.ms), TARGET_MS_MAX);
   }
 

@@ -244,7 +244,9 @@ export class Flow {
     const addedMs = quickestMs - this.#base.ms;
     // Bursts come from a peer that is busy or waits for its disk. Less data would not shorten that delay.
     const isBursty = this.#bunched > BURSTS.share;
-    const isIdle = isBursty || addedMs < spareBytes / rate + this.#targetMs / 4;
+    // After a collapse of the rate, the quick samples are those from before it.
+    const isLate = this.roundTripMs > 2 * quickestMs + BURSTS.delayMsMax;
+    const isIdle = !isLate && (isBursty || addedMs < spareBytes / rate + this.#targetMs / 4);
 
     if (!isIdle) [this.#gain, this.#gainedAt] = [Math.min(GAIN_MIN, 1 + (2 * TARGET_MS) / this.#base.ms), now];
     else if (now - this.#gainedAt > 2 * quickestMs)

@@ -15,6 +15,8 @@ const STUCK_MS = 8_000;
 /** An upload that advances is behind once a write has waited for this long. That exceeds any round trip. */
 const BEHIND_MS = 25_000;
 
+const UPLOADING = 'they are being uploaded. Keep this replica running until that has finished';
+
 type Peer = Link<KvOperation>;
 
 interface UnsentNoticeParts {
@@ -100,7 +102,7 @@ export class UnsentNotice {
     const isCutOff = links.length > 0 && failing.length === links.length;
     if (!isStuck && !isCutOff) {
       const isUploading = links.length > 0 && this.#isBehind(links, unsent, now);
-      return isUploading ? 'they are being uploaded. Keep this replica running until that has finished' : null;
+      return isUploading ? UPLOADING : null;
     }
 
     const [first] = failing;
@@ -114,7 +116,8 @@ export class UnsentNotice {
     const asking = links.find(({ contact }) => contact.wasAsked(ASKED_MS));
     if (asking !== undefined) {
       // On the longest link, a notice and a pull take as long as one period.
-      if (now - (this.#stuck?.since ?? now) < 2 * STUCK_MS) return null;
+      if (now - (this.#stuck?.since ?? now) < 2 * STUCK_MS)
+        return this.#isBehind(links, unsent, now) ? UPLOADING : null;
       return `replica ${asking.peer} requests them, but has accepted none. If that persists, run \`barista status\` there: it shows whether the transfer, its disk or its drift limit is the cause`;
     }
     const pushed = links.find(({ contact }) => contact.pushes);

@@ -24,6 +24,8 @@ interface End {
 }
 
 const ends = new Map<string, End>();
+/** A plugin can be loaded only once. */
+let PouchDB: ReturnType<typeof loadPouch> | undefined;
 
 function pouchEnd(database: PouchDatabase): End {
   return {
@@ -47,7 +49,7 @@ async function open(ask: Exclude<TrafficAsk, { readonly kind: 'put' | 'count' }>
     };
   }
 
-  const PouchDB = loadPouch('pouchdb-adapter-http');
+  PouchDB ??= loadPouch('pouchdb-adapter-http');
   const database = new PouchDB(ask.dataDir, { adapter: 'leveldb' });
   if (ask.kind === 'pouch') {
     // The global `fetch` keeps its connections open, as a browser does.

@@ -19,6 +19,10 @@ export const REFUSAL_LOG_MS = 10_000;
 /** The time limit of the hooks `authorize` and `validate`, by default. */
 export const HOOK_MS_DEFAULT = 5_000;
 
+/** The most pings that measure the distance of a device, and the rate from which a near one's download is not compressed. */
+export const DEVICE_PINGS_MAX = 3;
+export const FAST_BYTES_PER_MS = 2_000;
+
 /** How long a poll is held. Proxies commonly give up after 30 or 60 seconds. */
 export const POLL_HOLD_MS = 25_000;
 /** How long the next poll may take to arrive, plus a millisecond for each byte of the last response. */

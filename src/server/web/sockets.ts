@@ -7,6 +7,7 @@ import { malformed } from '../../device/service/parse.js';
 import { ZLIB_DEFLATE } from '../../net/zlib-deflate.js';
 import { Connection, type Connections, type Transport } from './connections.js';
 import { LINGER_MS } from './limits.js';
+import { LocalLink } from './local-link.js';
 
 // The WebSocket's own compression would keep about 300 kB for each connection, and a browser would compress its token too.
 const UPGRADER = new WebSocketServer({
@@ -27,6 +28,7 @@ class SocketTransport implements Transport {
   readonly #connection: Connection;
   /** Null unless the device has asked for it. */
   readonly #packing: Packing | null;
+  readonly #local = new LocalLink();
   /** The bytes received since the last complete message. */
   #incoming = 0;
   #isFirst = true;
@@ -56,6 +58,7 @@ class SocketTransport implements Transport {
       clearTimeout(this.#linger);
       connection.ended();
     });
+    if (this.#packing !== null) this.#measureDistance();
   }
 
   send(text: string): void {
@@ -63,12 +66,14 @@ class SocketTransport implements Transport {
     // Messages of one turn share a packet, such as the reply to a push and its state.
     raw.cork();
     process.nextTick(() => raw.uncork());
-    this.#socket.send(this.#packing?.pack(text) ?? text, this.#account);
+    const message = this.#packer?.pack(text) ?? text;
+    this.#local.sent(performance.now(), message.length);
+    this.#socket.send(message, this.#account);
     this.#account();
   }
 
   packedRatio(): number {
-    return this.#packing?.ratio ?? 1;
+    return this.#packer?.ratio ?? 1;
   }
 
   close(): void {
@@ -78,6 +83,19 @@ class SocketTransport implements Transport {
 
   destroy(): void {
     this.#socket.terminate();
+  }
+
+  /** Null while messages are sent as they are. */
+  get #packer(): Packing | null {
+    return this.#local.isFast(performance.now()) ? null : this.#packing;
+  }
+
+  #measureDistance(): void {
+    const sentAt = performance.now();
+    this.#socket.ping();
+    this.#socket.once('pong', () => {
+      if (this.#local.answered(performance.now() - sentAt)) this.#measureDistance();
+    });
   }
 
   /** A device may begin with an empty message, whose echo shows that no proxy holds messages back. */

@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { createInterface } from 'node:readline';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, createServer } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { deflateRawSync } from 'node:zlib';
@@ -152,8 +151,10 @@ export const mosquitto: OpenSite = async (_name, link) => {
   const [port, settings] = [nextPort(), freshPath('mosquitto.conf')];
   const listener = `listener ${port} 127.0.0.1\ncertfile ${web}.crt\nkeyfile ${web}.key`;
   writeFileSync(settings, `user ${userInfo().username}\nallow_anonymous true\nmax_queued_messages 0\n${listener}\n`);
-  minded(spawn('mosquitto', ['-c', settings], { stdio: 'ignore' }));
-  await sleep(1_000);
+  const broker = minded(spawn('mosquitto', ['-c', settings]));
+  await new Promise((resolve) =>
+    createInterface(broker.stderr).on('line', (line) => line.endsWith(' running') && resolve(null)),
+  );
   const words = (at: string): string[] => ['-L', `mqtts://${at}/van/position`, '--cafile', `${web}.crt`, '-q', '1'];
   const subscriber = minded(spawn('mosquitto_sub', words(`127.0.0.1:${port}`)));
   const publisher = minded(spawn('mosquitto_pub', [...words(link.to(port)), '-l']));

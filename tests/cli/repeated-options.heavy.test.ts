@@ -38,6 +38,7 @@ const SAMPLES = [
     'get k',
   ],
   ...['h:1', 'h:2', 'a=h:1', 'b=h:2', 'crash', 'cut', 'loss', 'read-your-writes', 'monotonic-reads'],
+  ...['a=20kB', 'b=30kB', '20kB', '30kB'],
 ];
 
 function twoValuesOf(option) {

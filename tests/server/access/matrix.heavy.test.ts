@@ -148,7 +148,9 @@ function sampleOf(method) {
   // The shared sample of this method is malformed on purpose.
   if (method === 'importBatch') return { number: 1, batch: fail(new BaristaError('ERR_BUNDLE', 'cut off')) };
   const [splitter, reader] = [new FrameSplitter(1 << 20), new BinaryReader()];
-  splitter.push(call(method, struct(REQUESTS[method])));
+  // So is the guessed batch of an import.
+  const { 6: _guess, ...unguessed } = REQUESTS.beginImport;
+  splitter.push(call(method, struct(method === 'beginImport' ? unguessed : REQUESTS[method])));
   splitter.next(reader);
   new MessageHeader().read(reader);
   return METHODS[method].arguments.read(reader);

@@ -208,8 +208,8 @@ describe('a copy of a device', () => {
     await phone.offline();
     a.grant.write = ['n/'];
     await phone.collection('').put('forbidden', 'x');
-    // The first push has room for only these two, so the device hears the refusal before it sends the third.
-    await phone.collection('n/').put('large', 'x'.repeat(10_000));
+    // These fill the first pushes, so the device hears the refusal before it sends the increment.
+    for (let i = 0; i < 5; i++) await phone.collection('n/').put(`large/${i}`, 'x'.repeat(10_000));
     await phone.counters('n/').increment('sold');
     const backup = copyOf(phone);
     phone.net.drops = ({ type }) => type === 'pushed';

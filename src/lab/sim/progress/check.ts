@@ -368,7 +368,7 @@ export class ProgressCheck {
     withStatus(machine, ({ notices = [] }) => {
       this.#parts.network.recorder.reach('stuck-transfers');
       if (notices.some((notice) => names.some((name) => notice.includes(name)))) return;
-      const detail = `${describeWrite(hidden)} has arrived, and is hidden`;
+      const detail = `${describeWrite(hidden)} has arrived, and is hidden; the notices are ${JSON.stringify(notices)}`;
       this.#fail('a stuck transfer has no notice', `${machine.id} from ${sender}`, detail);
     });
   }

@@ -151,13 +151,15 @@ export const mosquitto: OpenSite = async (_name, link) => {
   const [port, settings] = [nextPort(), freshPath('mosquitto.conf')];
   const listener = `listener ${port} 127.0.0.1\ncertfile ${web}.crt\nkeyfile ${web}.key`;
   writeFileSync(settings, `user ${userInfo().username}\nallow_anonymous true\nmax_queued_messages 0\n${listener}\n`);
+  // The link listens only after this turn, and the publisher tries only once.
+  const address = link.to(port);
   const broker = minded(spawn('mosquitto', ['-c', settings]));
   await new Promise((resolve) =>
     createInterface(broker.stderr).on('line', (line) => line.endsWith(' running') && resolve(null)),
   );
   const words = (at: string): string[] => ['-L', `mqtts://${at}/van/position`, '--cafile', `${web}.crt`, '-q', '1'];
   const subscriber = minded(spawn('mosquitto_sub', words(`127.0.0.1:${port}`)));
-  const publisher = minded(spawn('mosquitto_pub', [...words(link.to(port)), '-l']));
+  const publisher = minded(spawn('mosquitto_pub', [...words(address), '-l']));
   let arrived = 0;
   createInterface(subscriber.stdout).on('line', () => arrived++);
   return {

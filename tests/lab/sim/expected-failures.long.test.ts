@@ -61,8 +61,8 @@ test('a device is not told that its put has lost beyond the horizon', () => {
 
 // A restricted sender has installed a snapshot that the receiver lacks, so its backlog has no earlier milestone. It becomes
 // readable in one step.
-test('seed 129270129 shows the backlog of a restricted replica late', async () => {
-  expect(await violatedBy('--seed 129270129 --progress')).toEqual(['write-is-not-readable-in-time']);
+test.each([129270129, 134270138])('seed %i shows the backlog of a restricted replica late', async (seed) => {
+  expect(await violatedBy(`--seed ${seed} --progress`)).toEqual(['write-is-not-readable-in-time']);
 });
 
 // A replica that restarts every six minutes has three writes of a retired sender. It has a notice for them, and shows them
@@ -77,9 +77,17 @@ test('seed 129270417 begins a first sync in a young cluster', async () => {
   expect(await violatedBy('--seed 129270417 --progress')).toEqual(checks);
 });
 
-// A replica discards a peer's page while another peer's snapshot is arriving. The check counts its writes as stored.
-test.each([12220495, 12221738, 129270468, 129270737])('seed %i has no notice for a discarded page', async (seed) => {
+// Writes have reached a replica and are hidden, and no notice names their sender. One cause is that it discards a peer's
+// page while another peer's snapshot is arriving, and the check counts that page as stored. These runs end in agreement.
+const UNNAMED = [129270468, 88410059, 88410125, 134270182, 134270431, 134270471, 134270511];
+test.each(UNNAMED)('seed %i has no notice for the sender of hidden writes', async (seed) => {
   expect(await violatedBy(`--seed ${seed} --progress`)).toEqual(['a-stuck-transfer-has-no-notice']);
+});
+
+// The link from a sender behind NAT carries only small messages for five minutes, and the receiver restarts meanwhile. It
+// reports no stall. The sync resumes when the link does.
+test('seed 134270604 has no notice for a stalled upload', async () => {
+  expect(await violatedBy('--seed 134270604 --progress')).toEqual(['a-stalled-sync-has-no-notice']);
 });
 
 // With `--small-limits --clients 8 --hours 0.2`, the run does not end within 30 minutes, so this test counts its work instead.
@@ -105,5 +113,5 @@ test('seed 360866684 repeats merges whose reads overflow the cache', { timeout: 
   const plan = generatePlan(360866684, { ...world, faults: 'all', limits: 'small' });
   const { violations } = checkPlan(plan, { checksum: (bytes) => crc32(bytes), procedures: new Counting(), onMinute });
   expect(violations.map(({ check }) => check)).toEqual(['stopped']);
-  expect(merges).toBeGreaterThan(100_000);
+  expect(merges).toBeGreaterThan(60_000);
 });

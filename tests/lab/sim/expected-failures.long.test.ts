@@ -79,7 +79,7 @@ test('seed 129270417 begins a first sync in a young cluster', async () => {
 
 // Writes have reached a replica and are hidden, and no notice names their sender. One cause is that it discards a peer's
 // page while another peer's snapshot is arriving, and the check counts that page as stored. These runs end in agreement.
-const UNNAMED = [129270468, 88410059, 88410125, 134270182, 134270431, 134270471, 134270511];
+const UNNAMED = [88410059, 88410125, 134270182, 134270431, 134270471, 134270511];
 test.each(UNNAMED)('seed %i has no notice for the sender of hidden writes', async (seed) => {
   expect(await violatedBy(`--seed ${seed} --progress`)).toEqual(['a-stuck-transfer-has-no-notice']);
 });

@@ -13,18 +13,25 @@ import type { Dial } from '../protocol/messages.js';
 import { dialWith } from '../transport.js';
 import { WatchedPolls } from './watched-polls.js';
 
+/** Match a state page that ends a state, and one after which a prefix is still filling. Quotes in values are escaped. */
+const ENDING = /,"end(?:sAlike)?":/;
+const FILLING = /,"filled":\[[^{]*?","/;
+
 /** The messages that a server owes a device. Only meanwhile is the connection watched, so an idle one costs nothing. */
 class Owed {
   #replies = 0;
   /** True if the last message was large, so that a download probably continues. */
   #isDownloading = false;
+  /** True if the last page had data, and says that more follows. */
+  #isContinued = false;
 
   get isAny(): boolean {
     return this.#replies > 0 || this.#isDownloading;
   }
 
-  get isReply(): boolean {
-    return this.#replies > 0;
+  /** Polling has no ping that would end a wrong guess. */
+  get isCertain(): boolean {
+    return this.#replies > 0 || this.#isContinued;
   }
 
   sent(text: string): void {
@@ -32,14 +39,17 @@ class Owed {
   }
 
   received(text: string): void {
-    const isState = text.startsWith('{"type":"state"');
-    if (isState) this.#isDownloading = text.length >= LARGE_REQUEST_BYTES_MIN;
-    else this.#replies = Math.max(this.#replies - 1, 0);
+    if (!text.startsWith('{"type":"state"')) {
+      this.#replies = Math.max(this.#replies - 1, 0);
+      return;
+    }
+    this.#isDownloading = text.length >= LARGE_REQUEST_BYTES_MIN;
+    this.#isContinued = text.includes('"changes":[[') && (!ENDING.test(text) || FILLING.test(text));
   }
 
   clear(): void {
     this.#replies = 0;
-    this.#isDownloading = false;
+    this.#isDownloading = this.#isContinued = false;
   }
 }
 
@@ -117,7 +127,7 @@ export function dialThrough(proxy: HttpProxy | undefined): Dial {
       own.stop();
       channel.close();
     };
-    const own = new WatchedPolls({ ...route, server, awaitsReply: () => owed.isReply, dead });
+    const own = new WatchedPolls({ ...route, server, awaitsReply: () => owed.isCertain, dead });
     polls = own;
     const channel = dial(server, { message, closed });
     const lookupMs = (): number => (proxy === undefined && isLookupSlow(new URL(server).hostname) ? LOOKUP_MS_MAX : 0);

@@ -4,6 +4,7 @@ import { HttpProxy } from '../../net/proxy.js';
 import type { Device, DeviceOptions } from '../api.js';
 import { openOn, type Platform } from '../open.js';
 import { dialThrough, fetchThrough } from './dial.js';
+import { watchedFetch } from './watched-fetch.js';
 
 export { binary } from '../../client/session/binary-codec.js';
 export * from '../exports.js';
@@ -34,5 +35,5 @@ const NODE: Omit<Platform, 'dial'> = {
 export async function openDevice(options: DeviceOptions): Promise<Device> {
   // A JavaScript program can pass anything, which `openOn` reports.
   const proxy = HttpProxy.of((options as DeviceOptions | null)?.proxy);
-  return openOn({ ...NODE, dial: dialThrough(proxy), fetch: fetchThrough(proxy) }, options);
+  return openOn({ ...NODE, dial: dialThrough(proxy), fetch: watchedFetch(fetchThrough(proxy), proxy) }, options);
 }

@@ -1,3 +1,4 @@
+import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { AT_DEPOT, AT_TILL, hasWorld, OFFICE, PATIENCE, printed, program, salesAt, sell, World } from './world.js';
@@ -34,16 +35,27 @@ const TRANSFERS = {
     return salesAt(world.office, AT_DEPOT);
   },
   async 'a device that polls'(world, sales) {
-    await world.startDepot('--web 7080 --web-open');
-    await world.startNginx(
-      printed('proxy_set_header')
-        .replace('/link', '/')
-        .replaceAll(/proxy_set_header.*/g, ''),
-    );
+    await startBehindPlainProxy(world);
     world.till.spawn(`exec ${program('device', { servers: ['https://depot.example.com'], sales })}`);
     return salesAt(world.office, AT_DEPOT);
   },
 };
+
+/** The reverse proxy does not pass WebSocket on, so a device polls. */
+async function startBehindPlainProxy(world) {
+  await world.startDepot('--web 7080 --web-open');
+  await world.startNginx(
+    printed('proxy_set_header')
+      .replace('/link', '/')
+      .replaceAll(/proxy_set_header.*/g, ''),
+  );
+}
+
+function silenceWifi(world) {
+  world.filter('iifname wifi drop');
+  world.filter('oifname wifi drop');
+  world.till.configure('ip route replace default via 10.64.0.1');
+}
 
 async function transfer(name, sales, rate, queue) {
   const world = await World.start();
@@ -56,11 +68,7 @@ describe.skipIf(!hasWorld).each(Object.keys(TRANSFERS))('%s', (name) => {
   test('continues within 20 seconds when the Wi-Fi falls silent, and again when the address changes', async () => {
     const { world, arrived } = await transfer(name, 4_000, '1mbit');
     const changes = [
-      () => {
-        world.filter('iifname wifi drop');
-        world.filter('oifname wifi drop');
-        world.till.configure('ip route replace default via 10.64.0.1');
-      },
+      () => silenceWifi(world),
       () => world.till.setAddress('10.64.0.8/24', { device: 'eth1', gateway: '10.64.0.1' }),
     ];
     for (const change of changes) {
@@ -74,6 +82,48 @@ describe.skipIf(!hasWorld).each(Object.keys(TRANSFERS))('%s', (name) => {
       expect(Date.now() - changedAt).toBeLessThan(20_000);
     }
   });
+});
+
+describe.skipIf(!hasWorld)('requests of a device continue within 20 seconds when the Wi-Fi falls silent', () => {
+  test.each(['attachments', 'a polled download'])('for %s', async (name) => {
+    const world = await World.start();
+    await world.certifyOffice();
+    world.limit('1mbit');
+    const photos = name === 'attachments' ? 3 : 0;
+    if (photos > 0) await world.startDepot(`${WEB} --web-open`);
+    else {
+      await startBehindPlainProxy(world);
+      await sell(world.office, AT_DEPOT, 4_000);
+    }
+    const options = { servers: ['https://depot.example.com'], follow: ['sale/'], photos };
+    let answers = 0;
+    createInterface(world.till.spawn(`exec ${program('transfer', options)}`).stdout).on('line', (path) => {
+      if (/attachments|poll/.test(path)) answers++;
+    });
+    await expect.poll(() => answers, PATIENCE).toBeGreaterThan(15);
+    silenceWifi(world);
+    const changedAt = Date.now();
+    await sleep(1_500);
+    await expect.poll(() => answers, PATIENCE).toBeGreaterThan(answers);
+    console.log(`${name} continued after ${Date.now() - changedAt} ms`);
+    expect(Date.now() - changedAt).toBeLessThan(20_000);
+  });
+});
+
+test.skipIf(!hasWorld)('a device that polls keeps its channel after its download has ended', async () => {
+  const world = await World.start();
+  await world.certifyOffice();
+  world.limit('1mbit');
+  await startBehindPlainProxy(world);
+  await sell(world.office, AT_DEPOT, 300);
+  const options = { servers: ['https://depot.example.com'], follow: ['sale/'] };
+  const paths = [];
+  createInterface(world.till.spawn(`exec ${program('transfer', options)}`).stdout).on('line', (path) =>
+    paths.push(path),
+  );
+  await sleep(35_000);
+  expect(paths.filter((path) => path.endsWith('/poll')).length).toBeGreaterThan(3);
+  expect(paths.filter((path) => path.endsWith('/open'))).toHaveLength(1);
 });
 
 // The connections of polls come and go.

@@ -1,6 +1,7 @@
 // The programs that run on the machines of world.ts: `node program.mjs NAME OPTIONS`, with the options in JSON.
 import { randomBytes } from 'node:crypto';
 import { createSocket } from 'node:dgram';
+import { subscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 
@@ -18,6 +19,14 @@ const programs = {
     if (photo) await device.attachments('photo/').put('1', Buffer.from(photo));
     await device.synced({ timeoutMs: 280_000 });
     if (!photo) await device.close();
+  },
+
+  /** Downloads the sales on a device, or uploads so many photos. Prints the path of each request that is answered. */
+  async transfer({ photos, ...options }) {
+    subscribe('undici:request:trailers', ({ request }) => console.log(request.path));
+    const { openDevice, withAttachments } = await library('device');
+    const device = await openDevice({ name: 'pad', dataDir: 'pad', attachments: withAttachments(), ...options });
+    for (let i = 0; i < photos; i++) await device.attachments('photo/').put(`${i}`, randomBytes(4_000_000));
   },
 
   /** Prints the value of a key. */

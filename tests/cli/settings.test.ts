@@ -107,6 +107,8 @@ test('every option of a replica and of a cluster can be a setting', async () => 
     peer: 'a=h:1',
     advertise: 'h:2',
     proxy: 'http://p:3128',
+    throttle: 'a=20kB',
+    'hub-throttle': 'paused',
     'tie-break': 'lower',
     clock: 'logical',
     'anti-entropy': 'off',

@@ -326,7 +326,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           dataDir: options.dataDir ?? null,
           memoryBytes: options.memory,
           hub: await hubOf(options),
-          throttles: [...options.throttle, ...options.hubThrottle],
+          throttles: throttlesOf(options),
           procedureFiles: options.procedures,
           tls: tlsOf(options),
           ...(invited && { invited }),
@@ -372,4 +372,9 @@ function postgresOf(options: Options): ServerOptions['postgres'] {
     tls,
     ...(directPort === undefined ? {} : { directPort }),
   };
+}
+
+function throttlesOf({ throttle, hubThrottle }: Options): readonly ThrottleRequest[] | undefined {
+  const all = [...throttle, ...hubThrottle];
+  return all.length === 0 ? undefined : all;
 }

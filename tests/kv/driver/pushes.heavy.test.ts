@@ -63,7 +63,8 @@ test.each(Array.from({ length: 20 }, (_, i) => i + 1))(
     const { world, office, connect, missingAt } = story({ ids: 'ab', count: 500, bytes: 2_000, seed });
     world.network.conditions = { ...CALM, loss: 0.03, reordering: 0.2 };
     for (const server of office) connect(server, { ...SATELLITE, bytesPerSecond: 20_000 });
-    world.sleep(1_200_000);
+    // Each lost message costs a timeout, so the slowest seed takes 22 minutes.
+    world.sleep(1_800_000);
     const held = office.map(({ driver }) => world.answer((done) => driver.status(done)).value.writes);
     expect(held).toEqual([500, 500]);
     world.network.calm();

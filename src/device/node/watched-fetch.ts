@@ -1,4 +1,5 @@
 import { addressOfUrl } from '../../base/address.js';
+import { onAbort } from '../../client/on-abort.js';
 import { type HttpRequest, webProbeOf } from '../../net/dial-http.js';
 import type { HttpProxy } from '../../net/proxy.js';
 import { Cuts, SilenceWatch } from '../../net/silence-watch.js';
@@ -16,7 +17,6 @@ export function watchedFetch(send: Send, proxy: HttpProxy | undefined): Send {
   return async (address, request) => {
     const url = new URL(address);
     const cut = new AbortController();
-    const abort = (): void => cut.abort(request.signal.reason);
     let heard = 0;
     const watch = new SilenceWatch(
       {
@@ -33,7 +33,7 @@ export function watchedFetch(send: Send, proxy: HttpProxy | undefined): Send {
       cuts,
     );
     request.signal.throwIfAborted();
-    request.signal.addEventListener('abort', abort);
+    const stopListening = onAbort(request.signal, () => cut.abort(request.signal.reason));
     inFlight.set(cut, url.origin);
     watch.start();
     try {
@@ -49,7 +49,7 @@ export function watchedFetch(send: Send, proxy: HttpProxy | undefined): Send {
     } finally {
       watch.stop();
       inFlight.delete(cut);
-      request.signal.removeEventListener('abort', abort);
+      stopListening();
     }
   };
 }

@@ -71,7 +71,7 @@ export class Download {
   #savedPages: number | null = 0;
   /** Null if only a comparison can continue the changes. */
   #bookmark: Bookmark | null = null;
-  /** The keys whose changes earlier connections have brought, and this one has not named. */
+  /** The keys whose changes arrived on earlier connections, and have not arrived again on this one. */
   #carried = new Set<string>();
   /** The connection's `Bookmark.scope`, the `stalls` of a bookmark if it has nothing new, and what its pages have said. */
   #connection: { scope: number | null; stalls: number; walked: Partial<Walked> } = {

@@ -96,7 +96,7 @@ export class HubLink implements HubCalls {
     for (;;) {
       try {
         const reply = await this.#callOnce<Name>(request, rows);
-        // The next page of a download is asked for once the limit has let this one pass.
+        // The rate limit delays the request for the next page of a download.
         while (reply.rows.length > 0 && this.#receivingMs > 0) await this.#sleep(this.#receivingMs);
         return reply;
       } catch (thrown) {

@@ -249,3 +249,12 @@ test('the effective settings are printed as a valid configuration file', async (
     peers: [{ id: 'hub' }],
   });
 });
+
+test.each(['http://till:hunter2@p:3128', 'http://till:a@hunter2@p:3128'])(
+  'the printed settings omit the password of the proxy %s',
+  async (proxy) => {
+    const { said } = await run(['server', '--proxy', proxy, '--print-config']);
+    expect(said).toContain('proxy: "http://***@p:3128"');
+    expect(said).not.toContain('hunter2');
+  },
+);

@@ -8,6 +8,7 @@ import { inspect } from 'node:util';
 import { execa } from 'execa';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { parseRemoteAddress } from '../../src/base/address.js';
 import { connect } from '../../src/client/library.js';
 import { isRejection } from '../../src/kv/driver/link/rejections.js';
 import { HttpProxy } from '../../src/net/proxy.js';
@@ -108,6 +109,11 @@ describe('a proxy', () => {
     },
   );
 
+  test('that the option names ignores NO_PROXY', async () => {
+    for (const name of ['no_proxy', 'NO_PROXY']) vi.stubEnv(name, 'depot.test');
+    expect(await HttpProxy.of('http://p:3128').isExempt({ host: 'depot.test', port: 443 })).toBe(false);
+  });
+
   test('does not print its password', () => {
     const printed = inspect(HttpProxy.of('http://u:hunter2@p:3128'), { showHidden: true, getters: true });
     expect(printed).not.toMatch(new RegExp(`hunter2|${btoa('u:hunter2')}`));
@@ -145,6 +151,15 @@ describe('a web address', () => {
     const foreign = { ...new TestAuthority('default').options('replica', 'till'), ca: authority.ca };
     await expect(connect({ endpoints: [url], tls: foreign, timeoutMs: 2_000 })).rejects.toMatchObject({
       code: 'ERR_TLS',
+    });
+  });
+
+  test('gets no call if its certificate is that of another replica', async () => {
+    const { url } = await withLinks();
+    const connection = connectTo(parseRemoteAddress(url), { secure: secureDialer(tlsOf('till')), expects: 'office' });
+    expect(await errorOf((ms, done) => connection.status(ms, done))).toMatchObject({
+      code: 'ERR_TLS',
+      message: expect.stringMatching(/depot.*office/),
     });
   });
 

@@ -72,3 +72,21 @@ test('a path that delivers in rare bursts is cut twice, and then left alone unti
   cuts.forget();
   expect(isCut()).toBe(true);
 });
+
+test('a path that was cut twice is watched again after five minutes', () => {
+  const cuts = new Cuts();
+  cuts.add();
+  cuts.add();
+  vi.advanceTimersByTime(301_000);
+  const { events } = watched({ cuts });
+  vi.advanceTimersByTime(60_000);
+  expect(events).toEqual(['ping 5', 'probe 12', 'dead 14']);
+});
+
+test('a probe that was answered in an earlier silence does not count for the next', () => {
+  const { state, events } = watched();
+  vi.advanceTimersByTime(13_500);
+  state.heard += 1;
+  vi.advanceTimersByTime(60_000);
+  expect(events).toEqual(['ping 5', 'probe 12', 'ping 19', 'probe 26', 'dead 28']);
+});

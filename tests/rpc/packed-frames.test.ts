@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { deflateRawSync } from 'node:zlib';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -74,6 +75,28 @@ test('any sequence of frames is unpacked to the same messages', () => {
     }),
     { numRuns: 20 },
   );
+});
+
+test('a frame that packing would not shorten leaves both histories alike', () => {
+  const [sent, received] = [new FrameHistory(), new FrameHistory()];
+  const reader = new BinaryReader();
+  const wasPacked = [false, true].map((isRepeated) => {
+    const writer = new BinaryWriter(FRAME_BYTES_MAX);
+    const noise = createHash('sha512').update('noise').digest();
+    let message: Buffer;
+    writer.begin(METHODS.pull.replyHead, 1);
+    sent.pack(writer, () => {
+      writer.raw(isRepeated ? Buffer.concat([noise, noise]) : noise);
+      writer.end();
+      message = Buffer.from(writer.message);
+    });
+    reader.reset(writer.message, 0, writer.message.length);
+    const isPacked = FrameHistory.isPacked(reader);
+    if (isPacked) received.unpack(reader, FRAME_BYTES_MAX);
+    expect(reader.view(reader.remaining)).toEqual(message);
+    return isPacked;
+  });
+  expect(wasPacked).toEqual([false, true]);
 });
 
 test('the length of a frame does not show whether a key or value repeats an earlier one', () => {

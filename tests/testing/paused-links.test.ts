@@ -79,6 +79,16 @@ test('a limit holds on a distant link, and is no stall', async () => {
   expect((await linkOf(shop, 'office')).backlog.stalledMs).toBe(0);
 });
 
+test('a limit holds after an idle hour', async () => {
+  const { cluster, office, shop } = await openShop();
+  await shop.throttle('office', { bytesPerSecond: 5_000 });
+  await cluster.advance(HOUR_MS);
+  await fill(office, 'price/', 300);
+  await cluster.advance(20_000);
+  expect(await countAt(shop, 'price/')).toBeGreaterThan(50);
+  expect(await countAt(shop, 'price/')).toBeLessThan(130);
+});
+
 test('an upload does not wait for a download', async () => {
   const { cluster, office, shop } = await openShop();
   cluster.partition(shop);

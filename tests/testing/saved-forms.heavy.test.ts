@@ -367,6 +367,7 @@ describe.each(['session', 'device'])('save on a %s', (who) => {
       { always: ['a/b', 'owner', '/vet/name'] },
       { 'a/b': 1, owner: null, vet: { name: 'Hill' } },
     ],
+    ['an absent field in always, whatever its name', {}, { always: ['km/h', 'a~1'] }, { 'km/h': null, 'a~1': null }],
     [
       'a whole object',
       vetWith({ dose: { unit: 'ml', drops: 3 } }),

@@ -91,6 +91,20 @@ describe('the timeline', () => {
     expect(drawTimeline(run, 'svg')).toContain('cut links of ana, 0:10 to 0:40');
   });
 
+  it('counts a request as cut off although it ends only after the cut', () => {
+    const { timeline } = traced(
+      readPlan([
+        'simulate durationMs 60000 replica a client ana none tries ana 1',
+        'at 10000 cut ana a',
+        'at 10000 cut a ana',
+        'at 11000 put ana k 1',
+        'at 11100 mend ana a',
+        'at 11100 mend a ana',
+      ]),
+    );
+    expect(summarize(timeline)[1]).toMatch(/^served \d+ % of 1 requests while the client's own links were cut/);
+  });
+
   it('does not say "otherwise" if nothing was cut', () => {
     const { timeline } = traced(
       readPlan(['simulate durationMs 9000 replica a client ana none', 'at 1000 put ana k 1']),

@@ -17,9 +17,10 @@ import type { ReplicaStorage } from '../ports/storage.js';
 import { undismissed } from './dismissals.js';
 import { writesIn } from './field-losses.js';
 import { type Ledger, supersedes } from './ledger.js';
-import { conflictOf, findLosers, retractedBy, withInputs } from './losers.js';
+import { conflictOf, findLosers, withInputs } from './losers.js';
 import { type KeyEvidence, type LostFields, lostFieldsOf } from './lost-fields.js';
 import { repeatsOn } from './repeats.js';
+import { retractedBy } from './retractions.js';
 import { tailOf } from './tail.js';
 
 /** The most keys that wait to be judged. Beyond it, they are found again by a walk through the log. */

@@ -32,7 +32,8 @@ import type { AnswerFleet } from './fleet.js';
 import type { InspectionService } from './inspection.js';
 import type { RecordBackup } from './record-backup.js';
 import type { Remains } from './remains.js';
-import { ServerConnection, servedMethods } from './server-connection.js';
+import { servedMethods } from './served-methods.js';
+import { ServerConnection } from './server-connection.js';
 
 export interface ListenOptions {
   readonly host: string;

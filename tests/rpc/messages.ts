@@ -5,9 +5,9 @@ import * as admin from '../../src/rpc/kv/admin-codec.js';
 import * as bundle from '../../src/rpc/kv/bundle-codec.js';
 import { conflictsReply, conflictsRequest } from '../../src/rpc/kv/conflict-codec.js';
 import { historyReply, historyRequest } from '../../src/rpc/kv/history-codec.js';
+import * as client from '../../src/rpc/kv/key-value-codec.js';
 import * as pull from '../../src/rpc/kv/pull-codec.js';
 import { watchReply, watchRequest } from '../../src/rpc/kv/watch-codec.js';
-import * as client from '../../src/rpc/services.js';
 import * as arbitrary from './arbitraries.js';
 
 /** A message of barista.thrift: its codec, and arbitrary values of it. */

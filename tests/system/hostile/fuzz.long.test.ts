@@ -16,7 +16,7 @@ import { FieldError } from '../../../src/net/field-error.js';
 import { FrameSplitter } from '../../../src/net/frames.js';
 import { FRAME_BYTES_MAX } from '../../../src/net/limits.js';
 import { BinaryReader, MessageHeader, MessageType } from '../../../src/net/thrift.js';
-import { type Answers, type Replier, servedMethods } from '../../../src/rpc/server-connection.js';
+import { type Answers, type Replier, servedMethods } from '../../../src/rpc/served-methods.js';
 import { METHODS, type Method } from '../../../src/rpc/services.js';
 import * as arbitrary from '../../rpc/arbitraries.js';
 import { memoryService } from '../../rpc/memory-service.js';

@@ -47,14 +47,14 @@ export function converge(world: World, plan: Plan, onEnd?: (hasAgreed: boolean) 
     scheduler.runUntil(scheduler.now + plan.antiEntropyMs, 3_000_000);
     if (typeof plan.maxDriftMs === 'number') world.liftDriftLimits();
     // The count restarts whenever the operator had to act, since that delay is not the replicas' fault.
-    if (world.operatorActedAt > begun || [...world.machines.values()].some(({ isRunning }) => !isRunning)) {
+    if (world.operator.actedAt > begun || [...world.machines.values()].some(({ isRunning }) => !isRunning)) {
       begun = scheduler.now;
     }
     round = Math.round((scheduler.now - begun) / plan.antiEntropyMs);
     const wrong = divergence(world);
-    if (wrong === null && world.operatorActedAt < scheduler.now) {
+    if (wrong === null && world.operator.actedAt < scheduler.now) {
       onEnd?.(true);
-      for (const machine of world.machines.values()) machine.keepPower();
+      for (const machine of world.machines.values()) machine.data.keepPower();
       settleDevices(world, plan);
       for (const client of world.clients.values()) client.probe();
       // The retention of an interrupted transfer's writes starts when compaction claims them.
@@ -114,8 +114,8 @@ function settleDevices(world: World, plan: Plan): void {
 /** Makes a machine run the newest version on a healthy disk. */
 function healMachine(world: World, machine: SimMachine): void {
   const newest = world.newestProtocol;
-  machine.repairDisk();
-  machine.byzantineUntil = 0;
+  machine.data.repairDisk();
+  machine.byzantine.until = 0;
   machine.host.process.wake();
   machine.host.process.resume();
   machine.protocol = newest;

@@ -1,4 +1,3 @@
-import type { BaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
 import { HEARTBEAT_MS } from '../../base/limits.js';
 import { pickOf, type Random, seededRandom } from '../../base/random.js';
@@ -21,6 +20,7 @@ import type { Plan } from './plan.js';
 import { ProgressCheck } from './progress/check.js';
 import { Recorder } from './recorder.js';
 import { REPLICA_CALLS, type ReplicaHost, type ReplicaNetwork } from './replica-calls.js';
+import { ReplicaOperator } from './replica-operator.js';
 import { restrictedIn, trustOf } from './restrictions.js';
 import { isRoutine, Routines } from './routines.js';
 import { Scheduler } from './scheduler.js';
@@ -28,9 +28,6 @@ import { SimClient } from './sim-client.js';
 import { SimMachine, type SimMachineParts } from './sim-machine.js';
 import { limitsOf } from './small-limits.js';
 import type { SimDatabases } from './sqlite/sim-databases.js';
-
-/** The longest time, in milliseconds, until the operator reacts to a problem. */
-const OPERATOR_MS_MAX = 20_000;
 
 /** Derives the group's seed from that of the plan. */
 const GROUPING = 0x960c9;
@@ -61,19 +58,15 @@ export class World {
   readonly settings: DriverSettings;
   /** Null if the plan demands no progress. */
   readonly progress: ProgressCheck | null;
-  /** The time at which the operator last reacted to a problem. */
-  operatorActedAt = 0;
+  readonly operator: ReplicaOperator;
   readonly #plan: Plan;
   readonly #ports: WorldPorts;
   readonly #random: Random;
   readonly #terms: ClusterTerms;
-  readonly #expected: ReadonlySet<string>;
   readonly #expiries: ExpiryCheck | null;
   /** True if replicas maintain their links themselves. They must if hosts move or are hidden. */
   readonly #keepsLinks: boolean;
   readonly #lies = new WeakMap<object, string>();
-  /** Machines whose replica was fenced as a copy. The operator is about to restart them. */
-  readonly #fenced = new Set<SimMachine>();
   readonly #doubles = new Set<SimMachine>();
   /** The replicas that are cut off once so many more of their batches have left a transfer unfinished. */
   readonly #stranding = new Map<string, { left: number; readonly forMs: number }>();
@@ -93,7 +86,16 @@ export class World {
     this.recorder = new Recorder(this.scheduler, ports.sink);
     this.network = new Network(REPLICA_CALLS, this.scheduler, seededRandom(plan.seed + 1), this.recorder);
     this.links = new LinkFaults(this.network);
-    this.#expected = expectedCodes(plan);
+    this.operator = new ReplicaOperator({
+      scheduler: this.scheduler,
+      recorder: this.recorder,
+      random: this.#random,
+      expected: expectedCodes(plan),
+      start: (machine) => this.start(machine),
+      end: (machine, how) => this.end(machine, how),
+      lose: (machine) => this.lose(machine),
+      onStarted: (machine) => this.#recordLifecycle(machine, 'start'),
+    });
     const meetings = plan.actions.map(({ action }) => action).filter((action) => action.kind === 'meet');
     this.#unmade = new Set(meetings.map(({ from, to }) => nameLink(from, to)));
     this.#keepsLinks = plan.actions.some(({ action }) => ['move', 'hide', 'nat'].includes(action.kind));
@@ -194,7 +196,7 @@ export class World {
   start(machine: SimMachine): void {
     if (machine.isRunning) return;
     const failure = machine.start();
-    if (failure !== null) this.#handleFailedStart(machine, failure);
+    if (failure !== null) this.operator.handleFailedStart(machine, failure);
     else if (machine.isRunning) this.#recordLifecycle(machine, 'start');
   }
 
@@ -220,7 +222,7 @@ export class World {
           if (!isRefused || machine.isUnlimited || this.#plan.maxDriftMs === 'default') return;
           machine.isUnlimited = true;
           this.recorder.fault('drift-limit-lifted');
-          this.operatorActedAt = this.scheduler.now;
+          this.operator.actedAt = this.scheduler.now;
           this.scheduler.after(0, () => {
             this.end(machine, 'kill');
             this.start(machine);
@@ -314,9 +316,9 @@ export class World {
       mayLoseGroup: (machine) => this.group?.mayLose(machine) !== false,
       onDeath: (machine) => {
         this.#recordLifecycle(machine, 'end');
-        this.#later(() => this.start(machine));
+        this.operator.later(() => this.start(machine));
       },
-      onNoticed: (machine, code, message) => this.#onLoggedError(machine, code, message),
+      onNoticed: (machine, code, message) => this.operator.onLoggedError(machine, code, message),
       onIncarnation: (machine) => this.#recordLifecycle(machine, 'start'),
     };
   }
@@ -385,7 +387,7 @@ export class World {
 
   #actOnMachine(machine: SimMachine, action: Extract<Action, { readonly replica: string }>): void {
     const { recorder } = this;
-    if (machine.isAside && DATA_ACTIONS.has(action.kind)) return;
+    if (machine.data.isAside && DATA_ACTIONS.has(action.kind)) return;
     switch (action.kind) {
       case 'crash':
         if (!machine.isRunning) return;
@@ -420,22 +422,22 @@ export class World {
         if (machine.isRunning) return;
         recorder.fault('wipe');
         this.lose(machine);
-        return machine.wipe();
+        return machine.data.wipe();
       case 'misstart':
         return this.#misstart(machine, action.forMs);
       case 'backup':
-        return machine.keepBackup();
+        return machine.data.keepBackup();
       case 'restore':
-        if (machine.isRunning || machine.backup === null) return;
+        if (machine.isRunning || machine.data.backup === null) return;
         recorder.fault('restore');
         this.lose(machine);
-        machine.restore();
+        machine.data.restore();
         return;
       case 'revert':
-        if (machine.isRunning || machine.backup === null) return;
+        if (machine.isRunning || machine.data.backup === null) return;
         recorder.fault('revert');
         this.lose(machine);
-        return machine.revert();
+        return machine.data.revert();
       case 'clone':
       case 'twin':
         return this.#double(machine, action);
@@ -451,7 +453,7 @@ export class World {
         machine.protocol = action.protocol;
         return;
       case 'lie':
-        machine.byzantineUntil = this.scheduler.now + action.forMs;
+        machine.byzantine.until = this.scheduler.now + action.forMs;
         return;
     }
   }
@@ -460,19 +462,19 @@ export class World {
     this.recorder.fault('misstart');
     this.end(machine, 'kill');
     this.#recordLoss(machine, 'superseded');
-    machine.setAside();
+    machine.data.setAside();
     this.start(machine);
     this.scheduler.after(forMs, () => this.startOnOwn(machine));
   }
 
   /** Restarts the machine on its own data, if it runs on other data. */
   startOnOwn(machine: SimMachine): void {
-    if (!machine.isAside) return;
+    if (!machine.data.isAside) return;
     this.end(machine, 'kill');
     machine.witness.release();
     this.recorder.lostWrites.lose(machine.id, machine.origin);
     this.#recordLifecycle(machine, 'lost');
-    machine.putBack();
+    machine.data.putBack();
     this.start(machine);
   }
 
@@ -480,7 +482,7 @@ export class World {
     if (fault.kind === 'flip' && machine.isRunning) return;
     if (fault.kind !== 'mend' && fault.kind !== 'power' && fault.kind !== 'slow')
       this.recorder.fault(`disk-${fault.kind}`);
-    machine.injectDiskFault(fault);
+    machine.data.injectDiskFault(fault);
   }
 
   #retire(id: string, at: string): void {
@@ -512,7 +514,7 @@ export class World {
     let name = `${original.id}~`;
     while (this.network.host(name).endpoint !== null) name += '~';
     const double = new SimMachine(parts, this.network.host(name), kind === 'clone' ? original : undefined);
-    if (kind === 'twin') double.becomeTwin();
+    if (kind === 'twin') double.data.becomeTwin();
     if (double.start() !== null) return;
     this.recorder.fault(kind);
     if (kind === 'twin') this.#recordLoss(original, 'superseded');
@@ -522,69 +524,8 @@ export class World {
     });
   }
 
-  /** Handles an error that an operator would read in the log. */
-  #onLoggedError(machine: SimMachine, code: string, message: string): void {
-    if (!this.#expected.has(code)) this.recorder.failed(`${machine.id} met ${code}: ${message}`);
-    // The replica logs the error before it is fenced, in the same step.
-    this.scheduler.after(0, () => this.#handleFenced(machine));
-  }
-
-  #handleFenced(machine: SimMachine): void {
-    if (machine.replica?.incarnation.copied == null || this.#fenced.has(machine)) return;
-    this.recorder.fault('condemned');
-    this.#fenced.add(machine);
-    this.#later(() => {
-      this.#fenced.delete(machine);
-      if (machine.isRunning && machine.replica?.incarnation.copied == null) return;
-      this.end(machine, 'kill');
-      this.#startNewIncarnation(machine);
-    });
-  }
-
-  /** Schedules the operator's response to a failed start. */
-  #handleFailedStart(machine: SimMachine, failure: BaristaError): void {
-    this.recorder.code(failure.code);
-    if (failure.code === 'ERR_COPIED') {
-      this.recorder.fault('copy-noticed');
-      this.#later(() => this.#startNewIncarnation(machine));
-    } else if (failure.code === 'ERR_CORRUPT') {
-      if (!this.#expected.has('ERR_CORRUPT'))
-        this.recorder.failed(`${machine.id} cannot be opened: ${failure.message}`);
-      this.recorder.fault('damage-noticed');
-      this.#later(() => this.#repair(machine));
-    } else {
-      this.#later(() => this.start(machine));
-    }
-  }
-
-  #repair(machine: SimMachine): void {
-    if (machine.isRunning) return;
-    this.lose(machine);
-    const isRepaired = this.#random.below(2) === 0 && machine.disk.repair();
-    this.recorder.fault(isRepaired ? 'repair' : 'wiped-for-damage');
-    if (isRepaired) this.#startNewIncarnation(machine);
-    else {
-      machine.wipe();
-      this.start(machine);
-    }
-  }
-
-  #startNewIncarnation(machine: SimMachine): void {
-    if (machine.isRunning) return;
-    const failure = machine.start(true);
-    if (failure !== null) this.#handleFailedStart(machine, failure);
-    else if (machine.isRunning) this.#recordLifecycle(machine, 'start');
-  }
-
-  #later(act: () => void): void {
-    this.scheduler.after(1_000 + this.#random.below(OPERATOR_MS_MAX - 1_000), () => {
-      this.operatorActedAt = this.scheduler.now;
-      act();
-    });
-  }
-
   #recordLifecycle(machine: SimMachine, event: LifeEvent['event']): void {
-    const [{ id, incarnation, diskName }, { now }] = [machine, this.scheduler];
+    const [{ id, incarnation }, { diskName }, { now }] = [machine, machine.data, this.scheduler];
     this.recorder.event(200, 0, now);
     const disk = diskName === null ? {} : { disk: diskName };
     this.recorder.history({ type: 'life', at: now, replica: id, incarnation, event, ...disk });

@@ -127,7 +127,7 @@ export class Shop {
     const later = (act: () => void): void => {
       this.scheduler.after(pickOf([200, 2_000, 7_000], random) + random.below(500), () => this.#isHealed || act());
     };
-    const isLoss = fault === 'wipe' || ((fault === 'restore' || fault === 'revert') && machine.backup !== null);
+    const isLoss = fault === 'wipe' || ((fault === 'restore' || fault === 'revert') && machine.data.backup !== null);
     this.recorder.fault(fault);
     if (isLoss || fault === 'crash') {
       machine.end(pickOf(['kill', 'power'], random));
@@ -149,13 +149,13 @@ export class Shop {
         Object.assign(till, { lossPercent: 25, bytesMax: pickOf([700, 100_000], random) });
         return later(() => Object.assign(till, { lossPercent: 0, bytesMax: Number.POSITIVE_INFINITY }));
       case 'backup':
-        return machine.keepBackup();
+        return machine.data.keepBackup();
       case 'wipe':
-        return machine.wipe();
+        return machine.data.wipe();
       case 'restore':
-        return void machine.restore();
+        return void machine.data.restore();
       case 'revert':
-        return machine.revert();
+        return machine.data.revert();
       case 'engine-backup':
         this.#engineBackup = this.engine.copy();
         return;
@@ -215,7 +215,7 @@ export class Shop {
   }
 
   #start(machine: SimMachine): void {
-    const failure = machine.start(machine.isCopied);
+    const failure = machine.start(machine.data.isCopied);
     if (failure !== null) this.recorder.failed(`${machine.id} does not start: ${failure.message}`);
   }
 

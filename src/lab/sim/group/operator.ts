@@ -100,7 +100,7 @@ export class GroupOperator {
     const counted = state.status.members.filter(({ part }) => part !== 'learner');
     const whole = counted.filter(({ replica, number }) => {
       const other = this.#parts.machines().find(({ id }) => id === replica);
-      return other !== machine && other?.groupNumber === number && !other.isGroupDamaged;
+      return other !== machine && other?.data.groupNumber === number && !other.data.isGroupDamaged;
     });
     return whole.length > counted.length / 2;
   }
@@ -112,7 +112,7 @@ export class GroupOperator {
       members?.length === this.#wanted.size &&
       members.every(({ replica, part, number }) => {
         const machine = this.#parts.machines().find(({ id }) => id === replica);
-        return this.#wanted.get(replica) === part && machine?.groupNumber === number;
+        return this.#wanted.get(replica) === part && machine?.data.groupNumber === number;
       })
     );
   }
@@ -163,7 +163,7 @@ export class GroupOperator {
   #retryInitialize(members: readonly GroupMember[]): void {
     for (const { replica, number } of members) {
       const machine = this.#parts.machines().find(({ id }) => id === replica);
-      if (machine?.groupNumber === null && !machine.isAside) this.#initializeOn(machine, number, members);
+      if (machine?.data.groupNumber === null && !machine.data.isAside) this.#initializeOn(machine, number, members);
     }
   }
 
@@ -186,9 +186,9 @@ export class GroupOperator {
       const wanted = this.#wanted.get(replica);
       // A replica that temporarily runs on another data directory is not replaced.
       const isLost =
-        machine?.isAside === false &&
+        machine?.data.isAside === false &&
         machine.isRunning &&
-        (machine.groupNumber !== number || machine.groupStatus?.fault === 'ERR_CORRUPT');
+        (machine.data.groupNumber !== number || machine.groupStatus?.fault === 'ERR_CORRUPT');
       const isOther = wanted !== undefined && part !== wanted && !(part === 'learner' && wanted === 'voter');
       if (isLost || isOther || wanted === undefined) {
         const others = members.filter((member) => member.number !== number);
@@ -202,11 +202,12 @@ export class GroupOperator {
     }
     for (const [replica, wanted] of this.#wanted) {
       const machine = machines.get(replica);
-      if (members.some((member) => member.replica === replica) || machine?.group == null || machine.isAside) continue;
-      if (machine.groupNumber !== null) {
+      if (members.some((member) => member.replica === replica) || machine?.group == null || machine.data.isAside)
+        continue;
+      if (machine.data.groupNumber !== null) {
         // It was a member before, and its votes and entries belong to its old number.
         const { group } = machine;
-        if (machine.isGroupDamaged) machine.forgetGroup();
+        if (machine.data.isGroupDamaged) machine.forgetGroup();
         else machine.ask(() => group.leave(GROUP_NAME, () => undefined));
         continue;
       }

@@ -113,7 +113,7 @@ export class ProgressCheck {
   /** Notes a batch that a replica has taken. */
   took(machine: SimMachine, peer: string, batch: PullBatch<KvOperation>): void {
     const site = this.#sites.get(machine.id);
-    if (site?.disk === machine.disk && this.#now <= this.#parts.plan.durationMs)
+    if (site?.disk === machine.data.disk && this.#now <= this.#parts.plan.durationMs)
       site.taken.push({ peer, batch, run: machine.runs });
   }
 
@@ -140,7 +140,7 @@ export class ProgressCheck {
     const { plan, machines, network, peersOf } = this.#parts;
     if (this.#now + LOOK_MS <= plan.durationMs) network.scheduler.after(LOOK_MS, () => this.#look());
     for (const machine of machines.values()) {
-      if (this.#sites.get(machine.id)?.disk !== machine.disk) this.#sites.set(machine.id, this.#newSite(machine));
+      if (this.#sites.get(machine.id)?.disk !== machine.data.disk) this.#sites.set(machine.id, this.#newSite(machine));
     }
 
     for (const site of this.#sites.values()) {
@@ -183,7 +183,7 @@ export class ProgressCheck {
     const awaited = [...new Set(others.flatMap(({ showing }) => showing.writes))];
     return {
       machine,
-      disk: machine.disk,
+      disk: machine.data.disk,
       showing: new Showing(machine),
       residents: new Residents(machine),
       awaited,

@@ -1,8 +1,10 @@
 import { INTERVALS } from '../../kv/core/compaction/retention.js';
+import type { ReadRequest } from '../../kv/core/messages/messages.js';
 import { CORE_LIMITS } from '../../kv/core/model/limits.js';
 import { kvMachine } from '../../kv/machine/kv.js';
 import { shownOf } from './observe.js';
 import type { Plan } from './plan.js';
+import type { Recorder } from './recorder.js';
 import type { SimMachine } from './sim-machine.js';
 import type { World } from './world.js';
 
@@ -231,19 +233,26 @@ function checkServed({ machines, clients, scheduler, recorder, settings }: World
     if (refusal !== null && !isAnyHidden)
       recorder.failed(`client ${host.name} is not served, though all is well: ${refusal}`);
     for (const key of [...keys].slice(0, KEYS_MAX)) {
-      for (const { id, replica, wallMs } of machines.values()) {
-        const reply = replica?.read(session.read(key), wallMs);
-        if (reply?.kind !== 'missing') continue;
-        for (const [origin, acceptTime] of reply.missing.entries()) {
-          if (replica?.reader.stateOf({ origin, acceptTime }, { holders: [], everywhere: null }).stable === true)
-            recorder.failed(`${id} calls a write stable that it lacks: ${acceptTime}@${origin}`);
-        }
-        const lacking = [...reply.missing.entries()].filter(
-          ([origin, acceptTime]) => !recorder.lostWrites.includes(origin, acceptTime),
-        );
-        if (lacking.length > 0)
-          recorder.failed(`${id} cannot serve ${host.name} ${key}: it lacks ${lacking.join(' ')}`);
-      }
+      for (const machine of machines.values()) checkRead(machine, host.name, session.read(key), recorder);
     }
   }
+}
+
+/** Checks that a replica lacks nothing for a client's read but lost writes, and calls none of those stable. */
+function checkRead(
+  { id, replica, wallMs }: SimMachine,
+  client: string,
+  request: ReadRequest,
+  recorder: Recorder,
+): void {
+  const reply = replica?.read(request, wallMs);
+  if (reply?.kind !== 'missing') return;
+  for (const [origin, acceptTime] of reply.missing.entries()) {
+    if (replica?.reader.stateOf({ origin, acceptTime }, { holders: [], everywhere: null }).stable === true)
+      recorder.failed(`${id} calls a write stable that it lacks: ${acceptTime}@${origin}`);
+  }
+  const lacking = [...reply.missing.entries()].filter(
+    ([origin, acceptTime]) => !recorder.lostWrites.includes(origin, acceptTime),
+  );
+  if (lacking.length > 0) recorder.failed(`${id} cannot serve ${client} ${request.key}: it lacks ${lacking.join(' ')}`);
 }

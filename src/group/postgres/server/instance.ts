@@ -24,6 +24,9 @@ import type { LinkedFiles } from './linked-files.js';
 import type { Postmaster } from './postmaster.js';
 import type { Workspace } from './workspace.js';
 
+/** The most milliseconds for a promotion or another long statement. */
+export const LONG_MS = 600_000;
+
 /** The milliseconds between two health checks. `drop database` waits 5 seconds for Barista's session to leave. */
 const HEALTH_MS = 2_000;
 /** The most milliseconds that a primary may take to start, including its recovery. */
@@ -259,4 +262,8 @@ export class Instance {
       return null;
     }
   }
+}
+
+export async function systemOf(instance: Instance): Promise<string> {
+  return `${(await instance.row('select system_identifier::text from pg_control_system()'))[0]}`;
 }

@@ -23,6 +23,7 @@ export const SITE_KEY = '';
 export const RETRIED_ROWS_MAX = 50;
 
 export const WITHOUT_JSON = { projection: { json: 0 }, maxTimeMS: STATEMENT_MS_MAX } as const;
+export const LIMITED = { maxTimeMS: STATEMENT_MS_MAX } as const;
 
 export interface StoredEntry {
   readonly key: string;

@@ -1,8 +1,5 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import type * as Driver from 'mongodb';
 import { compareKeys } from '../../base/ids.js';
-import { backoffMs } from '../../base/retry/backoff.js';
-import { monotonicMs } from '../../net/system.js';
 import {
   type Contact,
   type Credentials,
@@ -40,29 +37,23 @@ import {
 } from '../limits.js';
 import {
   type Collection,
-  entryOf,
   type InSession,
+  LIMITED,
   pageOf,
   RETRIED_ROWS_MAX,
   rowOf,
   SITE_KEY,
-  type StoredEntry,
   type StoredRow,
   type StoredSite,
   siteOf,
   WITHOUT_JSON,
 } from './mongo-documents.js';
-import { type Refused, RowsRefused } from './mongo-refusals.js';
+import { MongoFeeds } from './mongo-feeds.js';
+import type { Refused } from './mongo-refusals.js';
 import { MongoRows } from './mongo-rows.js';
 import { createSchema } from './mongo-schema.js';
+import { MongoTransactions } from './mongo-transactions.js';
 
-/** How long a transaction is attempted again. The driver's `withTransaction` would outlast the call by 90 seconds. */
-const RETRIES_MS_MAX = ENGINE_CALL_MS_MAX - STATEMENT_MS_MAX;
-/** The number of keys in one filter, which keeps it below the size of a document. */
-const FILTER_KEYS_MAX = 2_000;
-/** A gap in the numbers of a feed is remembered for a year. */
-const GAP_KEPT_US = 365 * 86_400_000_000;
-const LIMITED = { maxTimeMS: STATEMENT_MS_MAX } as const;
 /**
  * The time of a registration, which follows the previous one even if the database's clock has gone back. A worker would take an
  * earlier time for a restored backup, and store the revoked credentials again.
@@ -80,20 +71,17 @@ interface StoredContact {
 
 /** A hub in a database of a MongoDB replica set or sharded cluster. */
 export class MongoEngine implements Engine {
-  readonly #driver: typeof Driver;
   readonly #client: Driver.MongoClient;
+  readonly #transactions: MongoTransactions;
   readonly #rows: MongoRows;
   /** The collection of the rows has the documents of the sites too. */
   readonly #sites: Collection;
   readonly #replicas: Collection;
-  readonly #feeds: Collection;
-  readonly #entries: Collection;
-  readonly #gaps: Collection;
+  readonly #feeds: MongoFeeds;
   readonly #unknown: Collection;
   readonly #versions: Collection;
 
   constructor(driver: typeof Driver, url: string) {
-    this.#driver = driver;
     this.#client = new driver.MongoClient(url, {
       w: 'majority',
       wtimeoutMS: STATEMENT_MS_MAX,
@@ -111,12 +99,11 @@ export class MongoEngine implements Engine {
       socketTimeoutMS: ENGINE_CALL_MS_MAX,
     });
     const db = this.#client.db();
+    this.#transactions = new MongoTransactions(driver, this.#client);
     this.#rows = new MongoRows(driver, db);
     this.#sites = this.#rows.values;
     this.#replicas = db.collection('replicas');
-    this.#feeds = db.collection('feeds');
-    this.#entries = db.collection('feed_entries');
-    this.#gaps = db.collection('feed_gaps');
+    this.#feeds = new MongoFeeds(db, this.#transactions);
     this.#unknown = db.collection('unknown_sites');
     this.#versions = db.collection('schema_version');
   }
@@ -125,7 +112,7 @@ export class MongoEngine implements Engine {
     const found = await this.version();
     if ((found?.revision ?? 0) >= SCHEMA_REVISION) return;
     await createSchema(this.#client, found?.revision ?? 0);
-    await this.#addFeed(DEFAULT_FEED);
+    await this.#feeds.add(DEFAULT_FEED);
     const $max = { version: SCHEMA_VERSION, revision: SCHEMA_REVISION };
     await this.#versions.updateOne({ _id: 'hub' }, { $max }, { upsert: true });
   }
@@ -142,7 +129,7 @@ export class MongoEngine implements Engine {
   }
 
   async register(site: string, { feeds, tokenHash, authority, prefixes, archive }: NewRegistration): Promise<void> {
-    for (const feed of feeds) await this.#addFeed(feed);
+    for (const feed of feeds) await this.#feeds.add(feed);
     const position: Position = { page: newPageId(), cursor: null, copy: 0, isWhole: false };
     const fields = { feeds, tokenHash, authority, prefixes, ...(archive && { archive }) };
     // The fixed `_id` keeps concurrent calls from inserting two documents.
@@ -201,7 +188,7 @@ export class MongoEngine implements Engine {
   }
 
   rename(site: string, to: string): Promise<boolean> {
-    return this.#persistently(async (inSession) => {
+    return this.#transactions.persistently(async (inSession) => {
       if ((await this.#sites.findOne({ site: to, key: SITE_KEY }, inSession)) !== null) return false;
       const old = await this.#sites.findOneAndDelete({ site, key: SITE_KEY }, inSession);
       if (old === null) return false;
@@ -217,7 +204,7 @@ export class MongoEngine implements Engine {
   }
 
   async move(from: string, to: string | null): Promise<boolean> {
-    const isMoved = await this.#persistently(async (inSession) => {
+    const isMoved = await this.#transactions.persistently(async (inSession) => {
       for (const collection of [this.#rows.others, this.#rows.values]) {
         const filter = { site: from, key: { $gt: SITE_KEY } };
         const { page } = await pageOf(collection.find<StoredRow>(filter, { ...inSession, ...WITHOUT_JSON }));
@@ -286,7 +273,7 @@ export class MongoEngine implements Engine {
 
   commit(site: string, { follows, position, rows, report }: Page): Promise<readonly string[] | null> {
     const $currentDate = report && { contactAt: true, ...(lagOf(report) === 0 && { caughtUpAt: true }) };
-    return this.#settingAside(async (refused, inSession) => {
+    return this.#transactions.settingAside(async (refused, inSession) => {
       const hasReasons = refused.size > 0 || rows.some((row) => kindOf(row) === 'missed');
       const $set = { position, ...(report && { report }), ...(hasReasons && { hasReasons }) };
       const old = await this.#sites.findOneAndUpdate(
@@ -340,13 +327,13 @@ export class MongoEngine implements Engine {
       );
       return stored.at(-1)?.key ?? null;
     };
-    return this.#settingAside(attempt, (work) => this.#persistently(work));
+    return this.#transactions.settingAside(attempt, (work) => this.#transactions.persistently(work));
   }
 
   retryArchive(site: string, after: string): Promise<string | null> {
-    return this.#settingAside(
+    return this.#transactions.settingAside(
       (refused, inSession) => this.#rows.archive.retry(site, after, refused, inSession),
-      (work) => this.#persistently(work),
+      (work) => this.#transactions.persistently(work),
     );
   }
 
@@ -366,7 +353,7 @@ export class MongoEngine implements Engine {
     // Expired rows stay for head office to query. The site has dropped their values, so its new copy lacks them.
     const isLive = { $or: [{ expires: { $exists: false } }, { $expr: { $gt: ['$expires', '$$NOW'] } }] };
     // Outside a transaction, a shard deletes rows one by one, and far more slowly.
-    await this.#settingAside(async (refused, inSession) => {
+    await this.#transactions.settingAside(async (refused, inSession) => {
       // A value whose change in this copy was set aside is left to `barista hub retry`.
       const aside = { site, key: { $in: keys }, copy: position.copy, isRejected: true };
       const kept = new Set(
@@ -392,7 +379,7 @@ export class MongoEngine implements Engine {
   }
 
   erase(site: string, key: string, tombstone?: Tombstone): Promise<Erased> {
-    return this.#persistently(async (inSession) => {
+    return this.#transactions.persistently(async (inSession) => {
       // This write conflicts with that of a page, which may archive the value.
       const options = { ...inSession, ...LIMITED };
       const old = await this.#sites.findOneAndUpdate({ site, key: SITE_KEY }, { $inc: { erasures: 1 } }, options);
@@ -427,73 +414,27 @@ export class MongoEngine implements Engine {
   }
 
   send(feed: string, entries: readonly Entry[], expected?: number): Promise<boolean> {
-    // Writers of one feed conflict on its document, so numbers become visible in order.
-    const least = { $max: ['$head', { $multiply: [{ $toLong: '$$NOW' }, 1_000] }] };
-    const raise = [{ $set: { previous: '$head', head: { $add: [least, entries.length] } } }];
-    const filter = { _id: feed, ...(expected !== undefined && { head: expected }) };
-    return this.#persistently(async (inSession) => {
-      if (entries.length === 0) return (await this.#feeds.findOne(filter, inSession)) !== null;
-      const raised = await this.#feeds.findOneAndUpdate(filter, raise, { ...inSession, returnDocument: 'after' });
-      if (raised === null) return false;
-      const upTo = raised['head'] - entries.length;
-      // After a restore from a backup, the clock takes the head past numbers that a site has applied and the database
-      // has lost. Without a record of the skipped range, `hasLost` would take them for issued, and the site would keep
-      // the values of the lost entries.
-      if (upTo > raised['previous']) await this.#gaps.insertOne({ feed, after: raised['previous'], upTo }, inSession);
-      await this.#gaps.deleteMany({ feed, upTo: { $lt: upTo - GAP_KEPT_US } }, inSession);
-      for (let at = 0; at < entries.length; at += FILTER_KEYS_MAX) {
-        const some = entries.slice(at, at + FILTER_KEYS_MAX);
-        await this.#entries.deleteMany({ feed, key: { $in: some.map(({ key }) => key) } }, inSession);
-        await this.#entries.insertMany(
-          some.map(({ key, value }, i) => ({ feed, key, value, seq: upTo + at + i + 1 })),
-          inSession,
-        );
-      }
-      return true;
-    });
+    return this.#feeds.send(feed, entries, expected);
   }
 
-  async feed(feed: string, after: number): Promise<readonly FeedEntry[]> {
-    return (await this.#entriesWhere({ feed, seq: { $gt: after } }, { seq: 1 })).page;
+  feed(feed: string, after: number): Promise<readonly FeedEntry[]> {
+    return this.#feeds.after(feed, after);
   }
 
-  async entriesOf(feed: string, keys: readonly string[]): Promise<readonly (FeedEntry | null)[]> {
-    for (let asked = keys; ; asked = asked.slice(0, Math.ceil(asked.length / 4))) {
-      const { page, isFull } = await this.#entriesWhere({ feed, key: { $in: asked } }, { key: 1 });
-      const found = new Map(page.map((entry) => [entry.key, entry]));
-      if (!isFull || found.size === asked.length) return asked.map((key) => found.get(key) ?? null);
-    }
+  entriesOf(feed: string, keys: readonly string[]): Promise<readonly (FeedEntry | null)[]> {
+    return this.#feeds.entriesOf(feed, keys);
   }
 
-  async hasLost(feed: string, seq: number): Promise<boolean> {
-    if ((await this.#feeds.findOne({ _id: feed, head: { $lt: seq } }, LIMITED)) !== null) return true;
-    const gap = await this.#gaps.findOne({ feed, upTo: { $gte: seq } }, { sort: { upTo: 1 }, ...LIMITED });
-    return gap !== null && gap['after'] < seq;
+  hasLost(feed: string, seq: number): Promise<boolean> {
+    return this.#feeds.hasLost(feed, seq);
   }
 
-  async heads(): Promise<ReadonlyMap<string, number>> {
-    const feeds = await this.#feeds.find<{ _id: string; head: number }>({}, LIMITED).toArray();
-    return new Map(feeds.map(({ _id, head }) => [_id, head]));
+  heads(): Promise<ReadonlyMap<string, number>> {
+    return this.#feeds.heads();
   }
 
   close(): Promise<void> {
     return this.#client.close();
-  }
-
-  async #addFeed(feed: string): Promise<void> {
-    await this.#feeds.updateOne({ _id: feed }, { $setOnInsert: { head: 0 } }, { upsert: true, ...LIMITED });
-  }
-
-  async #entriesWhere(
-    filter: Driver.Document,
-    order: Driver.Sort,
-  ): Promise<{ readonly page: readonly FeedEntry[]; readonly isFull: boolean }> {
-    // Outside a snapshot, a scan could pass the place of an entry and then see a later one.
-    const options = { readConcern: { level: 'snapshot' }, ...LIMITED } as const;
-    const { page, isFull } = await pageOf(
-      this.#entries.find<StoredEntry & { seq: number }>(filter, options).sort(order),
-    );
-    return { page: page.map((stored) => ({ ...entryOf(stored), seq: stored.seq })), isFull };
   }
 
   async #sitesWhere(filter: Driver.Document): Promise<readonly Site[]> {
@@ -507,49 +448,6 @@ export class MongoEngine implements Engine {
       const rows = page.filter((stored) => stored.copy === copy).map(rowOf);
       await this.#rows.store({ site, copy, hasReasons: false }, rows, new Map(), inSession);
     }
-  }
-
-  /** A refused row aborts its transaction. So the next attempt gets the reasons so far, to set those rows aside. */
-  async #settingAside<T>(
-    work: (refused: Refused, inSession: InSession) => Promise<T>,
-    transaction = (attempt: (inSession: InSession) => Promise<T>): Promise<T> => this.#atomically(attempt),
-  ): Promise<T> {
-    const refused = new Map<string, string>();
-    const end = monotonicMs() + RETRIES_MS_MAX;
-    for (;;) {
-      try {
-        return await transaction((inSession) => work(refused, inSession));
-      } catch (thrown) {
-        // After a failure the site halves its page, until the time suffices.
-        if (!(thrown instanceof RowsRefused) || monotonicMs() > end) throw thrown;
-        for (const [key, reason] of thrown.reasons) refused.set(key, reason);
-      }
-    }
-  }
-
-  /** Attempts a transaction again while it conflicts with others. */
-  async #persistently<T>(work: (inSession: InSession) => Promise<T>): Promise<T> {
-    for (let ms = 5, end = monotonicMs() + RETRIES_MS_MAX; ; ms = backoffMs(ms, 1, 200)) {
-      try {
-        return await this.#atomically(work);
-      } catch (thrown) {
-        const isTransient =
-          thrown instanceof this.#driver.MongoError && thrown.hasErrorLabel('TransientTransactionError');
-        if (!isTransient || monotonicMs() > end) throw thrown;
-        await pause(ms * Math.random());
-      }
-    }
-  }
-
-  /** Attempts a transaction once. The driver's own retries would spin while a dead worker's transaction is open. */
-  #atomically<T>(work: (inSession: InSession) => Promise<T>): Promise<T> {
-    return this.#client.withSession(async (session) => {
-      const writeConcern = { w: 'majority', wtimeoutMS: STATEMENT_MS_MAX } as const;
-      session.startTransaction({ readConcern: { level: 'snapshot' }, writeConcern, maxCommitTimeMS: STATEMENT_MS_MAX });
-      const result = await work({ session });
-      await session.commitTransaction();
-      return result;
-    });
   }
 }
 

@@ -1,55 +1,39 @@
-import { randomUUID } from 'node:crypto';
-import { hostname } from 'node:os';
-import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { isUnreachable } from '../../base/retry/failures.js';
 import type { SqlReply, SqlRequest } from '../../group/host/calls.js';
 import { databaseNameError } from '../../group/machine/database-name.js';
 import { firstWordOf } from '../../group/machine/split-sql.js';
-import {
-  decodeAnswer,
-  encodeParameters,
-  logicError,
-  type SqlAnswer,
-  type SqlParams,
-  type SqlValue,
-  UNENDED,
-} from '../../group/machine/sql-values.js';
+import { decodeAnswer, encodeParameters, logicError, type SqlAnswer, UNENDED } from '../../group/machine/sql-values.js';
 import { askOnce } from '../group/ask-once.js';
 import type { GroupCallOptions } from '../group/call-options.js';
 import { checkConsistency } from '../group/check-consistency.js';
-import { ClientTimes } from '../group/client-times.js';
 import { askMembers } from '../group/group-caller.js';
 import { LogPosition } from '../group/log-position.js';
 import { Semaphore } from '../group/semaphore.js';
-import { checkOptions, type OptionNames } from '../session/call-options.js';
+import { checkOptions } from '../session/call-options.js';
 import { Deadline } from '../session/deadline.js';
 import { kindName } from '../session/kind-name.js';
 import { TIMEOUT_MS } from '../session/limits.js';
 import type { Pin, Route } from '../session/route.js';
+import { OpenTransaction } from './open-transaction.js';
 import type {
   SqlDatabase,
   SqlDifference,
   SqlOptions,
   SqlReadOptions,
   SqlResult,
-  SqlRow,
-  SqlRun,
   SqlTransaction,
   SqlTransactionOptions,
 } from './sql.js';
+import { advised, type Caller, type Chunk, newCaller, type SqlCall, SqlCaller } from './sql-caller.js';
 import { SqlConnection } from './sql-connection.js';
 import { SqlError, SqlOutcomeError } from './sql-error.js';
 import { copyDatabase, readDatabaseChunks } from './sql-files.js';
-import { counterIn, SESSION, type SessionOptions } from './sql-session.js';
+import { CALL, checkParams, READ, RUN, TRANSACTION } from './sql-options.js';
+import { counterIn, SESSION } from './sql-session.js';
 
-/**
- * The maximum concurrent calls to a database, and within a transaction. The latter have their own limit because the
- * former may be waiting for them. The sum is below a client's call limit.
- */
+/** The maximum concurrent calls to a database. With those of a transaction, they stay below a client's call limit. */
 const CALLS = 768;
-const TRANSACTION_CALLS = 192;
-/** The heartbeat interval of a transaction, in milliseconds. */
-const HEARTBEAT_MS = 2_500;
 /** The default timeout for transferring a whole file, in milliseconds. */
 const FILE_MS = 3_600_000;
 /** SQLITE_READONLY, the low byte of the error code for a write on a read-only connection. */
@@ -65,176 +49,12 @@ const CHANGING = /\b(?:insert|update|delete|replace)\b/i;
 
 /** The maximum bytes of SQL and parameters. A larger value would fit in a request, but not in a response. */
 const REQUEST_BYTES_MAX = 15 * 1024 * 1024;
-/** The maximum encoded size of the rows that one call returns. In memory they take several times as much. */
-const ROWS_BYTES_MAX = 256 * 1024 * 1024;
 /** A script of at least this many characters is sent in parts. */
 const LONG_SCRIPT = 4 * 1024 * 1024;
 /**
  * The timeout for releasing a large result at a member, in milliseconds. The member also frees it by itself eventually.
  */
 const RELEASE_MS = 1_000;
-/** The maximum attempts to read a result when the member that holds its remaining rows is lost. */
-const TRIES_MAX = 5;
-const NOTHING: SqlAnswer = { changes: 0, lastInsertRowid: 0, columns: [], rows: [], failure: null };
-
-const CALL: OptionNames<GroupCallOptions> = { timeoutMs: true, signal: true };
-const RUN: OptionNames<SqlOptions> = { bigints: true, foreignKeys: true, looseQuotes: true, ...CALL };
-const TRANSACTION: OptionNames<SqlTransactionOptions> = { tries: true, ...RUN };
-const READ: OptionNames<SqlReadOptions> = { read: true, ...RUN };
-
-/** A client as the group knows it: its id, and the client times of its requests. */
-interface Caller {
-  readonly id: string;
-  readonly times: ClientTimes;
-}
-
-/** The prefix of caller ids, so that clients waiting for a transaction can see which process owns it. */
-const PROGRAM = `${hostname()}/${process.pid}/`;
-
-function newCaller(): Caller {
-  return { id: `${PROGRAM}${randomUUID()}`, times: new ClientTimes() };
-}
-
-/** A chunk of a result, with its encoded size. */
-type Chunk = SqlAnswer & { readonly bytes: number };
-
-interface SqlCall {
-  readonly call: string;
-  readonly kind: SqlRequest['kind'];
-  readonly text?: string;
-  readonly params?: SqlParams | undefined;
-  readonly options: SqlReadOptions & SessionOptions;
-  /** True to decode the rows on demand. */
-  readonly isSliced?: boolean;
-}
-
-/** The calls that a database and a transaction have in common. */
-abstract class SqlCaller<Options extends SqlOptions> {
-  protected abstract ask(asked: SqlCall): Promise<SqlAnswer>;
-  /** Executes a statement, and yields its result in chunks. */
-  protected abstract resultChunks(asked: Omit<SqlCall, 'kind'>, options: Options): AsyncGenerator<Chunk, undefined>;
-  protected abstract readonly slots: Semaphore;
-
-  /**
-   * Waits for a slot, then makes the call with the remaining timeout. So a program may start any number of concurrent
-   * calls.
-   */
-  protected async withSlot<O extends GroupCallOptions, T>(
-    call: string,
-    options: O,
-    work: (options: O) => Promise<T>,
-  ): Promise<T> {
-    let left = options;
-    if (!this.slots.tryAcquire()) {
-      const deadline = new Deadline(options.timeoutMs ?? TIMEOUT_MS, options.signal);
-      await this.slots.wait(call, deadline).catch((thrown) => Promise.reject(advised(thrown, false)));
-      left = { ...options, timeoutMs: deadline.leftMs };
-    }
-    try {
-      return await work(left);
-    } finally {
-      this.slots.release();
-    }
-  }
-
-  /** Like `withSlot`, for a chunked result. The slot is held until the first chunk arrives. */
-  async *#chunksWithSlot(asked: Omit<SqlCall, 'kind'>, given: Options): AsyncGenerator<Chunk, undefined> {
-    const { pieces, first } = await this.withSlot(asked.call, given, async (options) => {
-      const begun = this.resultChunks({ ...asked, options }, options);
-      return { pieces: begun, first: await begun.next() };
-    });
-    try {
-      if (first.done === true) return undefined;
-      yield first.value;
-      return yield* pieces;
-    } finally {
-      await pieces.return(undefined);
-    }
-  }
-
-  async run(sql: string, params?: SqlParams, options: SqlOptions = {}): Promise<SqlRun> {
-    checkParams(params);
-    checkOptions(options, RUN, 'run');
-    const { changes, lastInsertRowid } = await this.withSlot('run', options, (left) =>
-      this.ask({ call: 'run', kind: 'run', text: sql, params, options: left }),
-    );
-    return { changes, lastInsertRowid };
-  }
-
-  async all<Row = SqlRow>(sql: string, params?: SqlParams, options = {} as Options): Promise<Row[]> {
-    const rows: Row[] = [];
-    await this.#collect({ call: 'all', text: sql, params, options }, options, rows, ({ columns, rows: some }) => {
-      const names = columns.map(({ name }) => name);
-      for (const row of some) rows.push(rowOf(names, row));
-    });
-    return rows;
-  }
-
-  async get<Row = SqlRow>(sql: string, params?: SqlParams, options = {} as Options): Promise<Row | undefined> {
-    for await (const { columns, rows } of this.#chunksWithSlot({ call: 'get', text: sql, params, options }, options)) {
-      const names = columns.map(({ name }) => name);
-      return rows[0] === undefined ? undefined : rowOf(names, rows[0]);
-    }
-    return undefined;
-  }
-
-  async query(sql: string, params?: SqlParams, options = {} as Options): Promise<SqlResult> {
-    const rows: (readonly SqlValue[])[] = [];
-    const last = await this.#collect({ call: 'query', text: sql, params, options }, options, rows, (piece) => {
-      for (const row of piece.rows) rows.push(row);
-    });
-    const { changes, lastInsertRowid, columns } = last;
-    return { changes, lastInsertRowid, columns, rows };
-  }
-
-  async *each<Row = SqlRow>(sql: string, params?: SqlParams, options = {} as Options): AsyncGenerator<Row, undefined> {
-    for await (const { columns, rows } of this.#chunksWithSlot({ call: 'each', text: sql, params, options }, options)) {
-      const names = columns.map(({ name }) => name);
-      for (const row of rows) yield rowOf(names, row);
-    }
-    return undefined;
-  }
-
-  async *pieces(sql: string, params?: SqlParams, options = {} as Options): AsyncGenerator<SqlResult, undefined> {
-    for await (const piece of this.#chunksWithSlot({ call: 'pieces', text: sql, params, options }, options)) {
-      const { changes, lastInsertRowid, columns, rows } = piece;
-      yield { changes, lastInsertRowid, columns, rows };
-    }
-    return undefined;
-  }
-
-  async exec(text: string, options: SqlOptions = {}): Promise<void> {
-    checkOptions(options, RUN, 'exec');
-    await this.withSlot('exec', options, (left) => this.ask({ call: 'exec', kind: 'script', text, options: left }));
-  }
-
-  /**
-   * Consumes all chunks of a result, and restarts if the member that holds the rest is lost. Returns the last chunk.
-   */
-  async #collect(
-    asked: Omit<SqlCall, 'kind'>,
-    options: Options,
-    rows: unknown[],
-    take: (piece: Chunk) => void,
-  ): Promise<SqlAnswer> {
-    for (let tries = 1; ; tries++) {
-      let last: SqlAnswer = NOTHING;
-      let bytes = 0;
-      try {
-        for await (const piece of this.#chunksWithSlot(asked, options)) {
-          bytes += piece.bytes;
-          if (bytes > ROWS_BYTES_MAX) throw tooManyRows(asked.call);
-          take(piece);
-          last = piece;
-        }
-        return last;
-      } catch (thrown) {
-        if (toBaristaError(thrown).code !== 'ERR_SNAPSHOT' || tries === TRIES_MAX) throw thrown;
-        rows.length = 0;
-      }
-    }
-  }
-}
 
 export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase {
   readonly name: string;
@@ -521,167 +341,10 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
   }
 }
 
-class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
-  readonly #database: SqlClient;
-  readonly #caller: Caller;
-  readonly #options: SessionOptions;
-  readonly #transactionId: number;
-  readonly #heartbeat: NodeJS.Timeout;
-  protected readonly slots = new Semaphore(TRANSACTION_CALLS);
-  #isOver = false;
-  /** True once the group has reported the transaction as lost, so that none of it takes effect. */
-  isLost = false;
-  /** The error of a commit whose outcome is unknown; null if there is none. */
-  #unknown: SqlOutcomeError | null = null;
-
-  constructor(database: SqlClient, caller: Caller, options: SqlOptions) {
-    super();
-    this.#database = database;
-    this.#caller = caller;
-    this.#options = options;
-    this.#transactionId = caller.times.last;
-    this.#heartbeat = setInterval(
-      () => void this.#send({ call: 'keep', kind: 'keep', options: {} }).catch(() => undefined),
-      HEARTBEAT_MS,
-    );
-    this.#heartbeat.unref();
-  }
-
-  get isInDoubt(): boolean {
-    return this.#unknown !== null;
-  }
-
-  /** Sends the next chunk of the file that replaces the database. */
-  async replace(piece: Uint8Array): Promise<void> {
-    await this.ask({ call: 'restore', kind: 'replace', params: [piece], options: {} });
-  }
-
-  async commit(options: GroupCallOptions = {}): Promise<void> {
-    checkOptions(options, CALL, 'commit');
-    // A second commit would find the transaction gone, and report that it was rolled back.
-    if (this.#unknown !== null) await this.#retryCommit(this.#unknown, options);
-    else await this.withSlot('commit', options, (left) => this.ask({ call: 'commit', kind: 'commit', options: left }));
-    this.#end();
-  }
-
-  async #retryCommit({ retry }: SqlOutcomeError, options: GroupCallOptions): Promise<void> {
-    try {
-      await retry(options);
-    } catch (thrown) {
-      const error = toBaristaError(thrown);
-      if (error.code !== 'ERR_SQL' && error.code !== 'ERR_TRANSACTION') throw new SqlOutcomeError(error, retry);
-      this.#unknown = null;
-      throw thrown;
-    }
-  }
-
-  async rollback(): Promise<void> {
-    if (this.#isOver) return;
-    this.#end();
-    // If this fails, the transaction still times out once its heartbeats stop.
-    const session = this.#options[SESSION];
-    const options = session === undefined ? {} : { [SESSION]: session };
-    await this.#send({ call: 'rollback', kind: 'rollback', options }).catch(() => undefined);
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.rollback();
-  }
-
-  protected ask(asked: SqlCall): Promise<SqlAnswer> {
-    this.#checkOpen(asked.call);
-    return this.#send({ ...asked, options: { ...this.#options, ...asked.options } });
-  }
-
-  protected async *resultChunks(asked: Omit<SqlCall, 'kind'>, options: SqlOptions): AsyncGenerator<Chunk, undefined> {
-    checkParams(asked.params);
-    checkOptions(options, RUN, asked.call);
-    this.#checkOpen(asked.call);
-    const whole = { ...asked, kind: 'run', options: { ...this.#options, ...options } } as const;
-    try {
-      return yield* this.#database.chunksOf(this.#caller, this.#transactionId, whole);
-    } catch (thrown) {
-      this.#note(thrown);
-      throw thrown;
-    }
-  }
-
-  async #send(asked: SqlCall): Promise<SqlAnswer> {
-    try {
-      return await this.#database.send(this.#caller, this.#transactionId, asked);
-    } catch (thrown) {
-      this.#note(thrown);
-      throw thrown;
-    }
-  }
-
-  #note(thrown: unknown): void {
-    this.isLost ||= toBaristaError(thrown).code === 'ERR_TRANSACTION';
-    if (thrown instanceof SqlOutcomeError) this.#unknown = thrown;
-  }
-
-  #checkOpen(call: string): void {
-    if (!this.#isOver) return;
-    const advice = 'This call had no effect. Await all calls of a transaction before it ends, or begin a new one.';
-    throw new BaristaError('ERR_TRANSACTION', `${call}: the transaction was already committed or rolled back`, {
-      advice,
-    });
-  }
-
-  #end(): void {
-    this.#isOver = true;
-    clearInterval(this.#heartbeat);
-  }
-}
-
-/** Builds a row object as node:sqlite does. */
-function rowOf<Row>(names: readonly string[], values: readonly SqlValue[]): Row {
-  const row = Object.create(null) as Record<string, SqlValue>;
-  for (let i = 0; i < names.length; i++) row[names[i] as string] = values[i] as SqlValue;
-  return row as Row;
-}
-
 function numberOf(integer: number | bigint): number {
   if (typeof integer === 'number') return integer;
   const message = `${integer} is too large for a number`;
   throw new BaristaError('ERR_INVALID_VALUE', message, { advice: 'Use the option { bigints: true }.' });
-}
-
-/** Suggested replacements for values that SQLite cannot store. */
-const REPLACEMENTS: Readonly<Record<string, string>> = {
-  undefined: 'null',
-  'a boolean': '1 or 0',
-  'a Date': 'date.toISOString() or date.getTime()',
-  'an ArrayBuffer': 'new Uint8Array(value)',
-  'an object': 'JSON.stringify(value)',
-  'an array': 'JSON.stringify(value)',
-};
-
-function checkParams(params: unknown): void {
-  if (params === undefined) return;
-  if (typeof params !== 'object' || params === null || params instanceof Uint8Array) {
-    const message = `parameters must be an array or an object of named values, not ${kindName(params)}`;
-    throw new BaristaError('ERR_OPTION', message, { advice: 'Pass them as run(sql, [1, 2]).' });
-  }
-  if (Object.values(params).every(isStorable)) return;
-  for (const [name, value] of Object.entries(params)) {
-    if (isStorable(value)) continue;
-    const what = typeof value === 'bigint' ? `${value}` : kindName(value);
-    const isOption = !Array.isArray(params) && Object.hasOwn(READ, name);
-    const advice = isOption
-      ? 'Options come after the parameters: all(sql, [], options).'
-      : `Pass ${REPLACEMENTS[what] ?? 'null, a number, a 64-bit bigint, a string or a Uint8Array'}.`;
-    throw new BaristaError(
-      'ERR_INVALID_VALUE',
-      `parameter ${Array.isArray(params) ? Number(name) + 1 : name} is ${what}, which SQLite cannot store`,
-      { advice },
-    );
-  }
-}
-
-function isStorable(value: unknown): boolean {
-  if (typeof value === 'bigint') return BigInt.asIntN(64, value) === value;
-  return value === null || typeof value === 'number' || typeof value === 'string' || value instanceof Uint8Array;
 }
 
 function rejectCounterCall(text: string): void {
@@ -692,32 +355,7 @@ function rejectCounterCall(text: string): void {
   );
 }
 
-/**
- * Advice for calls that certainly had no effect. The catalogue's advice leaves that open, because other calls share it.
- */
-const UNCHANGED: Readonly<Partial<Record<ErrorCode, string>>> = {
-  ERR_NO_MAJORITY: 'Nothing was changed. Start the members that are down: barista group status lists them.',
-  ERR_CONN: 'Nothing was changed. Check the address, and that a replica is running there.',
-  ERR_TIMEOUT: 'Nothing was changed. The replica is busy, hung or unreachable.',
-};
-
-/** Adds advice to the error of a call that certainly failed. Within a transaction it may still have been executed. */
-function advised(thrown: unknown, inTransaction: boolean): unknown {
-  if (!(thrown instanceof BaristaError)) return thrown;
-  const unchanged = inTransaction ? undefined : UNCHANGED[thrown.code];
-  if (unchanged !== undefined) return thrown.advised(unchanged);
-  const advice = 'This program has the transaction open. Within a transaction, call tx.run() instead of db.run().';
-  return thrown.reason === 'locked-by-caller' ? thrown.advised(advice) : thrown;
-}
-
 const NO_PARAMETERS = encodeParameters([]);
-
-function tooManyRows(call: string): BaristaError {
-  const message = `${call}: the rows take more than ${ROWS_BYTES_MAX} bytes`;
-  return new BaristaError('ERR_SQL', message, {
-    advice: 'Stream them instead: for await (const row of db.each(...)).',
-  });
-}
 
 /** Reports that the rest of a result was lost with the member that held it. */
 function lost(thrown: unknown): never {

@@ -97,7 +97,7 @@ export function addCertsCommand(program: Command, run: (request: CertsRequest) =
     .addOption(waitTimeoutOption())
     .addHelpText('after', HELP);
   certs.action(async (action: Action, folder?: string, kind?: Member['kind'], name?: string) => {
-    const { cluster, replicas, users, days, keep } = certs.opts<Options>();
+    const { days, keep } = certs.opts<Options>();
     rejectInapplicableOptions<Action>(certs, action, {
       ...Object.fromEntries(CONNECTING.map((option) => [option, ['renew', 'revoke']])),
       ...(action !== 'add' && { cluster: ['init'], replicas: ['init'], users: ['init'] }),
@@ -128,23 +128,33 @@ export function addCertsCommand(program: Command, run: (request: CertsRequest) =
         }),
       );
     }
-    if (folder === undefined) throw misplaced(`certs ${action} requires a directory: ${action} DIR`);
-    if (folder === '') throw new BaristaError('ERR_OPTION', 'the directory name is empty');
-    if (action === 'init') {
-      if (kind !== undefined) throw misplaced(`certs init takes its names as options: --${kind}s ${name ?? 'NAME'}`);
-      const members = [
-        ...(replicas ?? ['1', '2', '3']).map((one) => ({ kind: 'replica', name: one }) as const),
-        ...(users ?? []).map((one) => ({ kind: 'user', name: one }) as const),
-      ];
-      return run({ folder, cluster: cluster ?? 'default', members, days });
-    }
-    if (kind === undefined || name === undefined)
-      throw misplaced('certs add requires a name: add DIR replica|user NAME');
-    if (cluster !== undefined || replicas !== undefined || users !== undefined) {
-      throw misplaced('certs add uses the cluster of the directory, and takes only the option --days');
-    }
-    return run({ folder, cluster: null, members: [{ kind, name }], days });
+    return run(issueRequestOf(action, certs.opts<Options>(), folder, kind, name));
   });
+}
+
+/** Checks the words of `init` and `add`, which issue certificates without a replica. */
+function issueRequestOf(
+  action: 'init' | 'add',
+  { cluster, replicas, users, days }: Options,
+  folder?: string,
+  kind?: Member['kind'],
+  name?: string,
+): CertsRequest {
+  if (folder === undefined) throw misplaced(`certs ${action} requires a directory: ${action} DIR`);
+  if (folder === '') throw new BaristaError('ERR_OPTION', 'the directory name is empty');
+  if (action === 'init') {
+    if (kind !== undefined) throw misplaced(`certs init takes its names as options: --${kind}s ${name ?? 'NAME'}`);
+    const members = [
+      ...(replicas ?? ['1', '2', '3']).map((one) => ({ kind: 'replica', name: one }) as const),
+      ...(users ?? []).map((one) => ({ kind: 'user', name: one }) as const),
+    ];
+    return { folder, cluster: cluster ?? 'default', members, days };
+  }
+  if (kind === undefined || name === undefined) throw misplaced('certs add requires a name: add DIR replica|user NAME');
+  if (cluster !== undefined || replicas !== undefined || users !== undefined) {
+    throw misplaced('certs add uses the cluster of the directory, and takes only the option --days');
+  }
+  return { folder, cluster: null, members: [{ kind, name }], days };
 }
 
 export function daysOption(): Option {

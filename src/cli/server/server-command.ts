@@ -280,22 +280,10 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           const advice = 'Start it with --id ID, or with --join FILE from `barista invite`.';
           throw new BaristaError('ERR_OPTION', 'server requires --id <id>', { advice });
         }
-        const isPublic =
-          (join !== undefined || options.discover === true) && command.getOptionValueSource('host') === 'default';
-        if (options.metricsPort === undefined && command.getOptionValueSource('metricsHost') !== 'default') {
-          const advice = 'Add --metrics-port PORT, or remove --metrics-host.';
-          throw new BaristaError('ERR_OPTION', '--metrics-host requires --metrics-port', { advice });
-        }
-        if (options.sql === true && options.group === undefined) {
-          const advice = 'Start it with --group NAME --sql.';
-          throw new BaristaError('ERR_OPTION', '--sql requires --group', { advice });
-        }
-        if (options.order !== undefined) checkOrder(options.group !== undefined);
-        if (options.resqlite !== undefined) checkResqlite(options.sql === true, tlsOf(options));
-        if (options.metadr !== undefined) checkMetadr(options.group !== undefined, tlsOf(options));
+        checkCombinations(command);
         await run({
           id: options.id,
-          host: isPublic ? '0.0.0.0' : options.host,
+          host: hostOf(command),
           port: options.port,
           cluster: options.cluster,
           group: options.group,
@@ -340,6 +328,29 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
         });
       }),
   );
+}
+
+/** An invited or discoverable replica listens on all addresses, unless --host is given. */
+function hostOf(command: Command): string {
+  const options = command.opts<Options>();
+  const isPublic = options.join !== undefined || options.discover === true;
+  return isPublic && command.getOptionValueSource('host') === 'default' ? '0.0.0.0' : options.host;
+}
+
+/** Rejects an option that is given without another that it requires, or with one that it excludes. */
+function checkCombinations(command: Command): void {
+  const options = command.opts<Options>();
+  if (options.metricsPort === undefined && command.getOptionValueSource('metricsHost') !== 'default') {
+    const advice = 'Add --metrics-port PORT, or remove --metrics-host.';
+    throw new BaristaError('ERR_OPTION', '--metrics-host requires --metrics-port', { advice });
+  }
+  if (options.sql === true && options.group === undefined) {
+    const advice = 'Start it with --group NAME --sql.';
+    throw new BaristaError('ERR_OPTION', '--sql requires --group', { advice });
+  }
+  if (options.order !== undefined) checkOrder(options.group !== undefined);
+  if (options.resqlite !== undefined) checkResqlite(options.sql === true, tlsOf(options));
+  if (options.metadr !== undefined) checkMetadr(options.group !== undefined, tlsOf(options));
 }
 
 /** Returns the ports for clients of Barista SQL; undefined if there are none. */

@@ -19,5 +19,6 @@ export type { ClockKind } from '../kv/core/time/clock.js';
 export type { Clocks } from '../kv/core/time/time-of-day.js';
 export type { TlsOptions } from '../net/tls/options.js';
 export type { DropOptions, Dropped } from './drop-archived.js';
-export { type EmbeddedReplica, type JoinOptions, type OpenOptions, openReplica } from './embedded.js';
+export { type EmbeddedReplica, openReplica } from './embedded.js';
+export type { JoinOptions, OpenOptions } from './open-options.js';
 export type * from './web/api.js';

@@ -1,6 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { Device, DeviceOptions } from '../device/api.js';
-import type { EmbeddedReplica, OpenOptions } from '../server/embedded.js';
+import type { EmbeddedReplica } from '../server/embedded.js';
+import type { OpenOptions } from '../server/open-options.js';
 import type { WebAccessOptions } from '../server/web/api.js';
 
 /** The options of `createCluster`. */

@@ -179,22 +179,9 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch, deflate: De
       );
     };
 
-    const poll = async (): Promise<void> => {
-      const askedAt = Date.now();
-      const id = jsonOf(await post('open'))?.channel;
-      const tookMs = Math.min(Date.now() - askedAt, DISTANT_MS_MAX);
-      const wasRushed = tookMs > DISTANT_MS && added() === 0 && !isRemembered;
-      addedMs.set(server, tookMs > DISTANT_MS ? 2 * tookMs : 0);
-      if (wasRushed && !socket && !isClosed) await new Promise<void>(trySocket);
-      if (chosen || isClosed) return;
-      if (typeof id !== 'string') throw new Error('it is not the web port of a Barista server');
-      chosen = 'polling';
-      polled = id;
-      if (!isRemembered) polledAt.set(server, Date.now());
-      dropSocket();
-      probeLater();
+    /** Sends the queue on the polling channel `id` from now on, one request at a time. */
+    const startSending = (id: string): void => {
       let sent = 0;
-      let received = 0;
       let isSending = false;
       const send = async (): Promise<void> => {
         for (isSending = true; queue.length > 0 && !isClosed; ) {
@@ -209,12 +196,35 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch, deflate: De
         if (!isSending) send().catch(fail);
       };
       flush();
+    };
+
+    /** Polls the channel `id` until it is closed. */
+    const receiveAll = async (id: string): Promise<void> => {
+      let received = 0;
       while (!isClosed) {
         const lines = (await post('poll', `${id} ${received}`)).split('\n');
         if (lines.pop() !== '') throw new Error('a response was cut off');
         received += lines.length;
         for (const line of lines) if (!isClosed) receive(line);
       }
+    };
+
+    const poll = async (): Promise<void> => {
+      const askedAt = Date.now();
+      const id = jsonOf(await post('open'))?.channel;
+      const tookMs = Math.min(Date.now() - askedAt, DISTANT_MS_MAX);
+      const wasRushed = tookMs > DISTANT_MS && added() === 0 && !isRemembered;
+      addedMs.set(server, tookMs > DISTANT_MS ? 2 * tookMs : 0);
+      if (wasRushed && !socket && !isClosed) await new Promise<void>(trySocket);
+      if (chosen || isClosed) return;
+      if (typeof id !== 'string') throw new Error('it is not the web port of a Barista server');
+      chosen = 'polling';
+      polled = id;
+      if (!isRemembered) polledAt.set(server, Date.now());
+      dropSocket();
+      probeLater();
+      startSending(id);
+      await receiveAll(id);
     };
 
     const fallBack = (): void => {

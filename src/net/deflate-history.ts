@@ -1,4 +1,5 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { continuedHistory } from '../base/byte-history.js';
 import { HISTORY_BYTES, PACKED_STRUCTURE_BYTES_MAX } from './limits.js';
 
 /** The window holds the history and one text. Small tables are quicker to set up. */
@@ -9,7 +10,7 @@ const DEFLATE = { windowBits: 14, memLevel: 5, chunkSize: 1024 };
  * zlib stream, which would take 300 kB. Both ends must `remember` the same texts, in the same order.
  */
 export class DeflateHistory {
-  #last: Buffer = Buffer.alloc(0);
+  #last: Uint8Array = new Uint8Array(0);
 
   get heldBytes(): number {
     return this.#last.length;
@@ -26,13 +27,10 @@ export class DeflateHistory {
   }
 
   remember(text: Uint8Array): void {
-    const all = Buffer.concat([this.#last, text]);
-    // A slice would keep a larger buffer in memory.
-    this.#last = Buffer.allocUnsafeSlow(Math.min(all.length, HISTORY_BYTES));
-    all.copy(this.#last, 0, all.length - this.#last.length);
+    this.#last = continuedHistory(this.#last, text, HISTORY_BYTES);
   }
 
-  get #options(): typeof DEFLATE & { readonly dictionary?: Buffer } {
+  get #options(): typeof DEFLATE & { readonly dictionary?: Uint8Array } {
     return this.#last.length === 0 ? DEFLATE : { ...DEFLATE, dictionary: this.#last };
   }
 }

@@ -1,8 +1,8 @@
-import { addressOfUrl } from '../../base/address.js';
 import { onAbort } from '../../client/on-abort.js';
-import { type HttpRequest, webProbeOf } from '../../net/dial-http.js';
+import type { HttpRequest } from '../../net/dial-http.js';
 import type { HttpProxy } from '../../net/proxy.js';
-import { Cuts, SilenceWatch } from '../../net/silence-watch.js';
+import { Cuts } from '../../net/silence-watch.js';
+import { RequestWatch } from './request-watch.js';
 
 type Send = (url: string, request: HttpRequest) => Promise<Response>;
 
@@ -17,35 +17,26 @@ export function watchedFetch(send: Send, proxy: HttpProxy | undefined): Send {
   return async (address, request) => {
     const url = new URL(address);
     const cut = new AbortController();
-    let heard = 0;
-    const watch = new SilenceWatch(
-      {
-        isWaiting: () => !cut.signal.aborted,
-        heard: () => heard,
-        localAddress: () => undefined,
-        ping: () => undefined,
-        probe: webProbeOf(addressOfUrl(url), url.protocol === 'https:', proxy),
-        dead: (silentMs) => {
-          const reason = new Error(`no data received for ${silentMs} ms`);
-          for (const [other, origin] of inFlight) if (origin === url.origin) other.abort(reason);
-        },
-      },
+    const watch = new RequestWatch({
+      url,
+      proxy,
       cuts,
-    );
+      isWaiting: () => !cut.signal.aborted,
+      dead: (silentMs) => {
+        const reason = new Error(`no data received for ${silentMs} ms`);
+        for (const [other, origin] of inFlight) if (origin === url.origin) other.abort(reason);
+      },
+    });
     request.signal.throwIfAborted();
     const stopListening = onAbort(request.signal, () => cut.abort(request.signal.reason));
     inFlight.set(cut, url.origin);
     watch.start();
     try {
       const { status, headers, body } = await send(address, { ...request, signal: cut.signal });
-      const chunks: Uint8Array[] = [];
-      heard += 1;
-      for await (const chunk of body ?? []) {
-        chunks.push(chunk);
-        heard += 1;
-      }
+      watch.noteResponse();
+      const bytes = await watch.read(body);
       cuts.forget();
-      return new Response(body && Buffer.concat(chunks), { status, headers });
+      return new Response(body && bytes, { status, headers });
     } finally {
       watch.stop();
       inFlight.delete(cut);

@@ -1,9 +1,7 @@
-import { addressOfUrl } from '../../base/address.js';
-import { webProbeOf } from '../../net/dial-http.js';
 import type { WebSocketRoute } from '../../net/dial-websocket.js';
 import { PING_AFTER_MS, SLOWEST_BYTES_PER_MS } from '../../net/limits.js';
-import { SilenceWatch } from '../../net/silence-watch.js';
 import type { Fetch } from '../transport.js';
+import { RequestWatch } from './request-watch.js';
 
 type Request = Parameters<Fetch>[1];
 type Reply = Awaited<ReturnType<Fetch>>;
@@ -19,34 +17,28 @@ interface WatchedPollsParts extends WebSocketRoute {
  * an upload before its end. So a request is watched only if the speed of the last one says that it should end soon.
  */
 export class WatchedPolls {
-  readonly #watch: SilenceWatch;
-  #heard = 0;
+  readonly #watch: RequestWatch;
   #arriving = 0;
   /** The expected duration of the upload in flight; null if there is none. */
   #uploadMs: number | null = null;
   #lastUpload = { length: 0, ms: 0 };
 
   constructor({ server, proxy, cuts, awaitsReply, dead }: WatchedPollsParts) {
-    const url = new URL(server);
-    this.#watch = new SilenceWatch(
-      {
-        isWaiting: () =>
-          this.#uploadMs === null ? this.#arriving > 0 || awaitsReply() : this.#uploadMs <= PING_AFTER_MS,
-        heard: () => this.#heard,
-        localAddress: () => undefined,
-        ping: () => undefined,
-        probe: webProbeOf(addressOfUrl(url), url.protocol === 'https:', proxy),
-        dead,
-      },
+    this.#watch = new RequestWatch({
+      url: new URL(server),
+      proxy,
       cuts,
-    );
+      isWaiting: () =>
+        this.#uploadMs === null ? this.#arriving > 0 || awaitsReply() : this.#uploadMs <= PING_AFTER_MS,
+      dead,
+    });
   }
 
   async fetch(url: string, request: Request, send: () => Promise<Response>): Promise<Reply> {
     const isUpload = url.endsWith('/send');
     if (!isUpload && !url.endsWith('/poll')) return send();
     const response = await (isUpload ? this.#upload(request.body.length, send) : send());
-    this.#heard += 1;
+    this.#watch.noteResponse();
     if (!request.signal.aborted) this.#watch.start();
     return { status: response.status, text: () => this.#read(response) };
   }
@@ -68,13 +60,9 @@ export class WatchedPolls {
   }
 
   async #read({ body }: Response): Promise<string> {
-    const chunks: Uint8Array[] = [];
     this.#arriving += 1;
-    for await (const chunk of body ?? []) {
-      chunks.push(chunk);
-      this.#heard += 1;
-    }
+    const bytes = await this.#watch.read(body);
     this.#arriving -= 1;
-    return Buffer.concat(chunks).toString();
+    return bytes.toString();
   }
 }

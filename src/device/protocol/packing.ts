@@ -1,4 +1,5 @@
 import { bytesOf, textOf } from '../../base/byte-codec.js';
+import { continuedHistory } from '../../base/byte-history.js';
 import { BaristaError } from '../../base/errors.js';
 import { MESSAGE_BYTES_MAX } from './limits.js';
 import { fromData, toBase64 } from './values.js';
@@ -49,7 +50,7 @@ export class Packing {
     const packed = new Uint8Array(SIZE_BYTES + deflated.length);
     packed.set([plain.length >> 16, plain.length >> 8, plain.length]);
     packed.set(deflated, SIZE_BYTES);
-    this.#sent = continued(this.#sent, plain);
+    this.#sent = continuedHistory(this.#sent, plain, HISTORY_BYTES);
     if (plain.length >= SAMPLE_BYTES_MIN) this.ratio = packed.length / plain.length;
     return packed;
   }
@@ -64,7 +65,7 @@ export class Packing {
     const plain = orDamaged(() => this.#codec.inflate(packed.subarray(SIZE_BYTES), this.#received, size));
     const text = size > 0 && plain.length === size ? textOf(plain) : null;
     if (text === null) throw damaged(undefined);
-    this.#received = continued(this.#received, plain);
+    this.#received = continuedHistory(this.#received, plain, HISTORY_BYTES);
     return text;
   }
 
@@ -77,16 +78,6 @@ export class Packing {
   unpackLine(line: string): string {
     return line.startsWith('=') ? this.unpack(orDamaged(() => fromData([line.slice(1)]))) : line;
   }
-}
-
-/** The last `HISTORY_BYTES` of both. It is a copy, so that it keeps no large message in memory. */
-function continued(history: Uint8Array, message: Uint8Array): Uint8Array {
-  const added = message.subarray(-HISTORY_BYTES);
-  const kept = history.subarray(Math.max(history.length + added.length - HISTORY_BYTES, 0));
-  const next = history.length === HISTORY_BYTES ? history : new Uint8Array(kept.length + added.length);
-  next.set(kept);
-  next.set(added, kept.length);
-  return next;
 }
 
 function orDamaged(decode: () => Uint8Array): Uint8Array {

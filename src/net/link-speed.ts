@@ -6,6 +6,9 @@ import {
   THIN_KEPT_MS,
 } from './limits.js';
 
+/** On the thinnest links, the flow control keeps every batch small. Such a batch counts if no disk explains its delay. */
+const SMALL_BATCH = { bytesMin: 1_400, msMin: 50 };
+
 /** The clocks of a measurement, in milliseconds. */
 export interface SpeedClocks {
   now(): number;
@@ -75,8 +78,9 @@ export class LinkSpeed {
 
   /** Records the reply to a call that carries a batch. `bytes` is the size of both. */
   exchanged(bytes: number, sentAt: number): void {
-    if (bytes < LARGE_REQUEST_BYTES_MIN) return;
+    if (bytes < SMALL_BATCH.bytesMin) return;
     const [at, idle] = [this.#clocks.now(), this.#clocks.idle()];
+    if (bytes < LARGE_REQUEST_BYTES_MIN && at - sentAt < SMALL_BATCH.msMin) return;
     const waitedMs = Math.min(at - Math.max(sentAt, this.#last.at), idle - this.#last.idle);
     this.#last = { at, idle };
     if (this.#exchange.add(bytes, waitedMs)) this.#noteThin();

@@ -38,6 +38,19 @@ test.each([
   expect(speed.compresses).toBe(isCompressed);
 });
 
+test.each([
+  ['at 64 kbit/s', 280, true],
+  ['that wait for a disk', 10, false],
+])('on a near link, an upload in the smallest batches %s', (_, tookMs, isCompressed) => {
+  const { speed, time } = nearLink();
+  while (time.now < 2_000) {
+    time.now += tookMs;
+    time.idle += tookMs;
+    speed.exchanged(2_300, time.now - tookMs);
+  }
+  expect(speed.compresses).toBe(isCompressed);
+});
+
 test('a link that was thin for a moment is not compressed for good', () => {
   const { speed, carry, time } = nearLink();
   carry('up', 125);

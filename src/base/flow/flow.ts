@@ -123,7 +123,10 @@ export class Flow {
     for (const piece of this.#flight.keys()) bytes += piece.bytes;
     if (size > 1 && bytes * this.#fill > this.#window) return Number.POSITIVE_INFINITY;
     // A burst would fill the queue, and TLS would deliver its pieces only together. So they are spread out.
-    const gapMs = Math.min((this.#last.bytes * this.#fill) / this.#window, 1 / 2) * SPREAD * this.roundTripMs;
+    // After a pause no arrivals hold them back, so a window that fills the link needs its whole round trip.
+    const [oldest] = this.#flight.values();
+    const spread = oldest === this.#delivered && !this.#isGrowing ? 1 : SPREAD;
+    const gapMs = Math.min((this.#last.bytes * this.#fill) / this.#window, 1 / 2) * spread * this.roundTripMs;
     const leftMs = Math.min(this.#last.sentAt - now, 0) + gapMs;
     return leftMs < GAP_MS_MIN ? 0 : Math.ceil(leftMs);
   }
@@ -246,7 +249,9 @@ export class Flow {
     const isBursty = this.#bunched > BURSTS.share;
     // After a collapse of the rate, the quick samples are those from before it.
     const isLate = this.roundTripMs > 2 * quickestMs + BURSTS.delayMsMax;
-    const isIdle = !isLate && (isBursty || addedMs < spareBytes / rate + this.#targetMs / 4);
+    // A piece takes longer than the probe by its greater size, also without a queue.
+    const ownMs = Math.max(spareBytes - pieceBytesMin, 0) / rate;
+    const isIdle = !isLate && (isBursty || addedMs < ownMs + this.#targetMs / 4);
 
     if (!isIdle) [this.#gain, this.#gainedAt] = [Math.min(GAIN_MIN, 1 + (2 * TARGET_MS) / this.#base.ms), now];
     else if (now - this.#gainedAt > 2 * quickestMs)

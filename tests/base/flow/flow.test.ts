@@ -29,6 +29,21 @@ describe('a flow', () => {
     fc.assert(property, { numRuns: 60 });
   });
 
+  test('never holds others up for 600 ms at 64 kbit/s, also if its pieces fall short', () => {
+    const sizeOf = (bytes: number): number => Math.floor(bytes / 1_000) * 1_000;
+    const { delayMs } = transfer({ ...steady(8, 1), sizeOf }, { ...OPTIONS, pieceBytesMin: 2_200 }, 60_000);
+    const delays = Array.from({ length: 50 }, (_, i) => delayMs(10_000 + 1_000 * i, 11_000 + 1_000 * i));
+    expect(Math.max(...delays)).toBeLessThan(600);
+  });
+
+  test('sends no faster than the link after a pause', () => {
+    const [bytesPerMs, roundTripMs] = [1_000, 1_000];
+    const [flow] = transfer(steady(bytesPerMs, roundTripMs), OPTIONS, 40_000).flows;
+    let [now, bytes] = [41_000, 0];
+    for (; now < 41_500; now += flow.waitMs(now)) bytes += flow.sent(now).bytes;
+    expect(bytes / (now - 41_000) / bytesPerMs).toBeCloseTo(1, 1);
+  });
+
   test('keeps its limits, and never waits with nothing in flight, whatever the link and the clock do', () => {
     const events = fc.record({
       kind: fc.constantFrom('send', 'send', 'send', 'arrive', 'arrive', 'short', 'drop', 'break'),

@@ -17,6 +17,8 @@ export interface Transfer {
   rates(from: number, to: number): readonly number[];
   /** The median time for which another program's packet waits in the queue. */
   delayMs(from: number, to: number): number;
+  /** The flows at the end, with nothing in flight. */
+  readonly flows: readonly Flow[];
   readonly largest: number;
   readonly mostInFlight: number;
 }
@@ -64,5 +66,6 @@ export function transfer(
     const waits = times.map((time) => Math.max((queued.findLast(({ at }) => at <= time)?.freeAt ?? 0) - time, 0));
     return waits.sort((a, b) => a - b)[100] as number;
   };
-  return { rates, delayMs, largest, mostInFlight };
+  for (const { of, piece } of flight) flows[of]?.flow.dropped(piece);
+  return { flows: flows.map(({ flow }) => flow), rates, delayMs, largest, mostInFlight };
 }

@@ -63,6 +63,7 @@ async function prepareSite({ kind, url, cluster, ...speed }: SiteCell): Promise<
     const share = (bytes * (1 - untimedBytes / link.bytes)) / (link.seconds - begunAt) / speed.bytesPerSecond;
     await replica.close();
     link.close();
+    await Promise.all([pool.end(), engine.close()]);
     // Only an orderly exit ends the hub's worker.
     setTimeout(() => process.exit(), 100);
     return share;

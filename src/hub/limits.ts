@@ -9,8 +9,10 @@ export const LONG_PAGE_BYTES_MAX = 6 * MIB;
 export const PAGE_BYTES_MIN = 2 * KIB;
 export const PAGE_MS = 3_000;
 export const PAGE_ROUND_TRIPS = 12;
-/** The first page of a feed or a recovery. An upload waits for one such page at most. */
+/** The first page of a feed or a recovery. */
 export const FIRST_DOWNLOAD_BYTES = 8 * KIB;
+/** A feed continues on a second connection once a page has taken this long, if this much is left. */
+export const READ_AHEAD = { pageMsMin: 100, bytesMin: 32 * KIB };
 /** The number of rows in a page that is read from the engine, and in one that a site sends. */
 export const PAGE_ROWS_MAX = 1_000;
 export const MESSAGE_ROWS_MAX = 8_192;

@@ -122,6 +122,8 @@ export interface HubCalls {
   readonly roundTripMs?: number | undefined;
   /** Returns a text that changes with the credentials that the next connection would show. */
   credentials?(): string;
+  /** Returns a link with the same credentials. Each carries one call at a time. */
+  another?(): HubCalls;
   call<Name extends Request['call']>(
     request: Request & { readonly call: Name },
     rows?: readonly Row[],

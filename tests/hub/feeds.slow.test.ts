@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { loadList } from '../../src/hub/lists.js';
 import { Downloads } from '../../src/hub/site/downloads.js';
+import { FeedFollower } from '../../src/hub/site/feed-follower.js';
 import { FeedUpdate } from '../../src/hub/site/feed-update.js';
 import { LocalStore } from '../../src/hub/site/local-store.js';
 import { feedPage } from '../../src/hub/worker/feed-pages.js';
@@ -32,6 +33,27 @@ describe.skipIf(MISSING !== null)('the feeds of a site', () => {
     const finish = async () => (await step()) || finish();
     return { step, finish };
   };
+
+  test('a list is downloaded once, although a full disk undoes the attempts to apply it', async () => {
+    const chain = await newChain();
+    const till = await chain.replica('shop', 'till', { hub: null });
+    await chain.send('all', listOf(3, String));
+    let [pages, isFull] = [0, true];
+    class FullStore extends LocalStore {
+      write = (parts) => void (isFull || super.write(parts));
+      settle = () => (isFull ? Promise.reject(new Error('full')) : super.settle());
+    }
+    const downloads = new Downloads({ call: (it) => ++pages && feedPage(chain.engine, it) }, Date.now);
+    const follower = new FeedFollower(new FullStore(till.driver, 'full', Date.now), downloads);
+    follower.heads = await chain.engine.heads();
+    const view = { lacking: () => new Map() };
+    for (let step = 0; step < 10; step++) {
+      isFull = step < 9;
+      follower.review(view);
+      await follower.step(view).catch(() => undefined);
+    }
+    expect([pages, await till.content()]).toEqual([1, listOf(3, String)]);
+  });
 
   test('a replica and its peer switch to a list of several pages atomically', async () => {
     const chain = await newChain();

@@ -61,6 +61,29 @@ describe.skipIf(MISSING !== null)("a site's throttle and pages", () => {
     expect(await till.session().collection('price/', binary).get('0')).toBeUndefined();
   });
 
+  test('alarms do not wait for the pages of a feed, whose connection ends with it', async () => {
+    const { chain, till, traffic, own } = await openSite({ hubThrottle: { bytesPerSecond: RATE } });
+    await chain.send('all', listOf(3_000, 1_000));
+    await until('the pages have grown', async () => (await traffic()).receivedBytes > 3 * RATE);
+    await until('the feed has its own connection', () => chain.worker.connections === 2);
+    // A page of the feed lasts three seconds, so the two would take turns on one connection.
+    const before = (await traffic()).receivedBytes;
+    for (let alarm = 0; alarm < 5; alarm++) {
+      await own.put('alarm', Buffer.from(`${alarm}`));
+      await until('the hub has the alarm', async () => (await chain.content('shop'))['own/alarm'] === `${alarm}`);
+    }
+    expect((await traffic()).receivedBytes - before).toBeLessThan(4 * 3 * RATE);
+
+    await till.throttleHub({ paused: true });
+    await until('both connections are closed', () => chain.worker.connections === 0);
+    expect((await till.status()).notices).toEqual([]);
+    await till.throttleHub({ paused: false, bytesPerSecond: null });
+    const prices = till.session().collection('price/', binary);
+    await until('the site has the list', async () => (await prices.get('2999')) !== undefined);
+    expect(await prices.scan().toArray()).toHaveLength(3_000);
+    await until('one connection is left', () => chain.worker.connections === 1);
+  });
+
   test('a long page of several feeds equals the short pages that it joins', async () => {
     const { chain } = await openSite({ hubThrottle: { paused: true } });
     await chain.add('other', { feeds: ['all', 'north'] });

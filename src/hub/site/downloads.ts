@@ -1,7 +1,10 @@
 import type { Row } from '../engine.js';
-import { FIRST_DOWNLOAD_BYTES, PAGE_ROWS_MAX } from '../limits.js';
+import { FIRST_DOWNLOAD_BYTES, PAGE_ROWS_MAX, READ_AHEAD } from '../limits.js';
 import { type HubCalls, type Message, malformed, type Replies } from '../protocol.js';
 import { PageSize } from './page-size.js';
+import type { ReadAhead } from './read-ahead.js';
+
+type FeedPage = Message<Replies['feed']>;
 
 /** Reads rows and feeds from the hub, in pages that the link has recently managed. */
 export class Downloads {
@@ -9,9 +12,15 @@ export class Downloads {
   readonly #size: PageSize;
   /** The rows that an upload needs have their own size, since a short answer splits its page. */
   readonly #fetchSize: PageSize;
+  readonly #steady: () => number;
+  readonly #ahead: ReadAhead<FeedPage> | undefined;
+  /** The duration of the last page of a feed that was not requested ahead. */
+  #lastPageMs = 0;
 
-  constructor(link: HubCalls, steady: () => number) {
+  constructor(link: HubCalls, steady: () => number, ahead?: ReadAhead<FeedPage>) {
     this.#link = link;
+    this.#steady = steady;
+    this.#ahead = ahead;
     this.#size = new PageSize(link, steady, FIRST_DOWNLOAD_BYTES);
     this.#fetchSize = new PageSize(link, steady);
   }
@@ -30,12 +39,37 @@ export class Downloads {
     return this.#size.transfer((bytesMax) => this.#link.call({ call: 'scan', after, since, bytesMax }));
   }
 
-  /** `feeds` are all those of the site. */
-  feed(feed: string, feeds: readonly string[], after: number): Promise<Message<Replies['feed']>> {
+  /** `feeds` are all those of the site. Returns 'pending' while a page that was requested ahead is on its way. */
+  async feed(feed: string, feeds: readonly string[], after: number): Promise<FeedPage | 'pending'> {
+    const early = await this.#ahead?.take(nameOf(feed, feeds, after));
+    if (early != null) return early;
+    const begunAt = this.#steady();
+    const page = await this.#feedOn(this.#link, feed, feeds, after);
+    this.#lastPageMs = this.#steady() - begunAt;
+    return page;
+  }
+
+  /** Announces the next call of `feed`, and the estimated size of the entries that are left. */
+  expect(feed: string, feeds: readonly string[], after: number, bytesLeft: number): void {
+    const isWorthwhile = this.#lastPageMs >= READ_AHEAD.pageMsMin && bytesLeft >= READ_AHEAD.bytesMin;
+    if (isWorthwhile || this.#ahead?.isOpen === true)
+      this.#ahead?.request(nameOf(feed, feeds, after), (link) => this.#feedOn(link, feed, feeds, after));
+  }
+
+  /** Withdraws that announcement. */
+  expectNothing(): void {
+    this.#ahead?.close();
+  }
+
+  #feedOn(link: HubCalls, feed: string, feeds: readonly string[], after: number): Promise<FeedPage> {
     const several = feeds.length > 1 && { feeds };
     return this.#size.transfer(
-      (bytesMax) => this.#link.call({ call: 'feed', feed, after, bytesMax, ...several }),
+      (bytesMax) => link.call({ call: 'feed', feed, after, bytesMax, ...several }),
       ({ head }) => !head.isLast,
     );
   }
+}
+
+function nameOf(feed: string, feeds: readonly string[], after: number): string {
+  return JSON.stringify([feed, feeds, after]);
 }

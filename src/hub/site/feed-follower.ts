@@ -54,19 +54,26 @@ export class FeedFollower {
   review(view: HubView): void {
     const phase = this.#phase;
     if (view.lacking().size === 0 && phase.kind === 'applied-elsewhere') this.#phase = IDLE;
-    if (phase.kind === 'updating' && !phase.update.isValid(this.heads)) this.#phase = IDLE;
+    if (phase.kind === 'updating' && !phase.update.isValid(this.heads)) {
+      this.#phase = IDLE;
+      this.#downloads.expectNothing();
+    }
   }
 
-  /** Begins an update, or reads one page of it. `stale` means that only the hub's current heads can help. */
-  async step(view: HubView): Promise<'progress' | 'stale'> {
+  /**
+   * Begins an update, reads one page of it, or applies it. `ready` means that the next step should follow at once, so that a
+   * short update waits for one page of an upload at most. `stale` means that only the hub's current heads can help.
+   */
+  async step(view: HubView): Promise<'ready' | 'progress' | 'stale'> {
     const store = this.#store;
     if (this.#phase.kind !== 'updating') {
       if (view.lacking().size > 0 && (await this.#hasHubAppliedMore())) this.#phase = { kind: 'applied-elsewhere' };
       else this.#phase = { kind: 'updating', update: new FeedUpdate(store, this.heads) };
-      return 'progress';
+      return this.#phase.kind === 'updating' ? 'ready' : 'progress';
     }
-    const isComplete = await this.#phase.update.step(this.#downloads);
-    if (!isComplete) return 'progress';
+    const { update } = this.#phase;
+    const isComplete = await update.step(this.#downloads);
+    if (!isComplete) return update.isDownloaded ? 'ready' : 'progress';
     this.#phase = IDLE;
     if (!needsUpdate(store, this.heads)) return 'progress';
     // The update has read every feed to its end, and has not reached the heads. They may be from before the engine was

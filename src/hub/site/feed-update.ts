@@ -28,6 +28,8 @@ const ENTRIES_BYTES_MAX = BATCH_BYTES_MAX - 8 * 1024;
 /** The progress of an update in one feed. */
 interface Reading {
   readonly feed: string;
+  /** The number of its last entry when the update began. */
+  readonly head: number;
   /** The site's marker: the sequence number of the last entry that it has applied. All numbers here are such positions. */
   applied: number;
   /** The entries up to this number were applied before, and are only compared. */
@@ -89,7 +91,7 @@ export class FeedUpdate {
       const unchecked = ahead === null ? [...known].filter((seq) => seq !== after) : [];
       const isDone = after >= head && unchecked.length === 0;
       const heldUpTo = new Map(before).get(markerOf(feed)) ?? applied;
-      return { feed, applied, comparedUpTo, heldUpTo, unchecked, needed: new Set(), ahead, after, isDone };
+      return { feed, head, applied, comparedUpTo, heldUpTo, unchecked, needed: new Set(), ahead, after, isDone };
     });
   }
 
@@ -101,6 +103,11 @@ export class FeedUpdate {
     return isUnmoved && isUnwritten && isSameList(this.#feeds, heads);
   }
 
+  /** True if the next step makes no call. */
+  get isDownloaded(): boolean {
+    return this.#readings.every(({ isDone }) => isDone);
+  }
+
   /** Downloads a page, or applies the entries. True once the update is complete. */
   async step(downloads: Downloads): Promise<boolean> {
     const reading = this.#readings.find(({ isDone }) => !isDone);
@@ -110,17 +117,29 @@ export class FeedUpdate {
       return false;
     }
     this.#apply(reading === undefined);
+    const reached = this.#store.text(REACHED_KEY);
+    // A full disk undoes the writes. The update is then valid again, and retries without a second download.
     await this.#store.settle();
+    this.#changes.clear();
+    this.#bytes = 0;
+    this.#reached = reached;
+    for (const each of this.#readings) each.applied = Math.max(each.applied, each.after);
     return reading === undefined;
   }
 
   async #download(reading: Reading, downloads: Downloads): Promise<void> {
     const [unchecked] = reading.unchecked;
-    const { head, rows } = await downloads.feed(reading.feed, this.#feeds, unchecked ?? reading.after);
+    const page = await downloads.feed(reading.feed, this.#feeds, unchecked ?? reading.after);
+    if (page === 'pending') return;
+    const { head, rows } = page;
     reading.unchecked.shift();
     if (head.isLost) this.#restart(reading);
     if (head.isLost || unchecked !== undefined) return;
+    const bytesBefore = this.#bytes;
     this.#collect(reading, head, rows);
+    const bytesLeft = ((this.#bytes - bytesBefore) / rows.length) * (reading.head - reading.after);
+    if (head.isLast) downloads.expectNothing();
+    else downloads.expect(reading.feed, this.#feeds, reading.after, bytesLeft);
     // The rest of the other feed's list must take effect together with the part that these values include.
     const needs = new Map(head.needs);
     for (const other of this.#readings) {
@@ -186,15 +205,11 @@ export class FeedUpdate {
     // A restricted replica fails here, before it has applied the entries that it may write.
     if (parts.length > 0) writeMarkers(store, parts);
     for (const batch of batchesOf(due)) store.write(batch);
-    this.#changes.clear();
-    this.#bytes = 0;
-    for (const reading of moved) reading.applied = reading.after;
     const reached: Reached = this.#readings.map(({ feed, after, unchecked, needed, ahead }) => [
       feed,
       [...new Set([after, ...unchecked, ...needed, ...(ahead ?? [])])],
     ]);
     if (due.length > 0 || JSON.stringify(reached) !== this.#reached) recordReached(store, reached);
-    this.#reached = store.text(REACHED_KEY);
   }
 
   /** True if the key differs from an entry that was applied before, and not because the site has changed it. */

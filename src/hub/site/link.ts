@@ -151,9 +151,10 @@ export class HubLink implements HubCalls {
     return JSON.stringify([this.#own?.current().pem.cert, this.lift()]);
   }
 
-  /** Returns a link with the same credentials. Each carries one call at a time. */
   another(): HubLink {
-    return new HubLink(this.#site, this.#options, this.#own, this.meter);
+    const link = new HubLink(this.#site, this.#options, this.#own, this.meter);
+    link.lift = this.lift;
+    return link;
   }
 
   /** When the certificate of the last worker, or a CA above it, expires; infinite if none is known. */

@@ -74,10 +74,14 @@ export class Reporter {
     return this.#delivered === null || summaryOf(this.#delivered) !== summaryOf(this.#current(view));
   }
 
-  /** True if a report would only repeat the last one, which has announced that such reports are omitted. */
-  isKnown(view: HubView): boolean {
-    const timeless = (report: Report): string => JSON.stringify({ ...report, lagMs: undefined, quietMs: undefined });
-    return this.#delivered?.quietMs !== undefined && timeless(this.#delivered) === timeless(this.whole(view));
+  /**
+   * True if a report would only repeat the last one, which has announced that such reports are omitted. With
+   * `ignoresBacklog`, it may differ in the backlog, which each page reports too.
+   */
+  isKnown(view: HubView, ignoresBacklog: boolean): boolean {
+    const ignored = { lagMs: undefined, quietMs: undefined, ...(ignoresBacklog && { backlog: undefined }) };
+    const textOf = (report: Report): string => JSON.stringify({ ...report, ...ignored });
+    return this.#delivered?.quietMs !== undefined && textOf(this.#delivered) === textOf(this.whole(view));
   }
 
   #current(view: HubView): Report {

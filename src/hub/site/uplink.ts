@@ -11,6 +11,7 @@ import { HubView } from './hub-view.js';
 import { LagTracker } from './lag-tracker.js';
 import { LocalStore } from './local-store.js';
 import { PageSize } from './page-size.js';
+import { ReadAhead } from './read-ahead.js';
 import { Recovery } from './recovery.js';
 import { Reporter } from './reporter.js';
 import { type SitePermissions, SiteRevocations } from './revocations.js';
@@ -22,6 +23,9 @@ import { type System, UplinkSchedule } from './uplink-schedule.js';
 /** The verdicts of a worker that no retry changes. */
 const REFUSALS: readonly (ErrorCode | undefined)[] = ['ERR_DENIED', 'ERR_VERSION_MISMATCH'];
 const REFUSED_ADVICE = `The replica retries within ${REFUSED_RETRY_MS_MAX / 60_000} minutes, or when it is restarted.`;
+
+/** The largest part of a transfer's time that the reports of its progress may take. */
+const REPORT_COST_MAX = 0.03;
 
 export interface UplinkParts {
   readonly driver: Driver;
@@ -67,13 +71,20 @@ export class Uplink {
   readonly #reporter: Reporter;
   #phase: UplinkPhase = { kind: 'connecting', view: null };
   #contactAt: number | null = null;
+  /** True if pages were waiting after the last turn. */
+  #hasMore = false;
 
   /** Connects in the background. */
   constructor(parts: UplinkParts) {
     const { driver, link, system, pace, log } = parts;
     this.#parts = parts;
     this.#store = new LocalStore(driver, system.newId(), system.now);
-    this.#downloads = new Downloads(link, system.steady);
+    const another = link.another?.bind(link);
+    this.#downloads = new Downloads(
+      link,
+      system.steady,
+      another && new ReadAhead(another, system.after, pace.lingerMs),
+    );
     this.#uploadSize = new PageSize(link, system.steady);
     this.#history = new HistoryCache(this.#downloads);
     this.#feeds = new FeedFollower(this.#store, this.#downloads);
@@ -116,6 +127,7 @@ export class Uplink {
   close(): void {
     this.#enter({ kind: 'closed', view: this.#phase.view });
     this.#parts.link.close();
+    this.#downloads.expectNothing();
     this.#schedule.stop();
   }
 
@@ -144,8 +156,8 @@ export class Uplink {
     const schedule = this.#schedule;
     while (!this.#isClosed) {
       try {
-        const hasMore = await this.#turn();
-        await (hasMore ? schedule.yield() : schedule.idle());
+        this.#hasMore = await this.#turn();
+        await (this.#hasMore ? schedule.yield() : schedule.idle());
         if (this.#errors.isEmpty) schedule.resetBackoff();
       } catch {
         // `#errors` has recorded the error. After any doubt, only the hub knows the position.
@@ -198,8 +210,11 @@ export class Uplink {
   /** True if the hub knows all that a report would say. While the replica lacks writes, it watches its peers' reports. */
   #isRefreshNeedless(): boolean {
     const { view } = this.#phase;
-    const isCalm = this.#parts.link.isQuiet === true && this.#errors.isEmpty && !this.#lag.isLacking;
-    return isCalm && view !== null && this.#reporter.isKnown(view);
+    const { link, pace } = this.#parts;
+    const isCalm = link.isQuiet === true && this.#errors.isEmpty && !this.#lag.isLacking;
+    // A report between two pages leaves the link idle for a round trip.
+    const isCostly = this.#hasMore && (link.roundTripMs ?? 0) > REPORT_COST_MAX * pace.reportMs;
+    return isCalm && view !== null && this.#reporter.isKnown(view, isCostly);
   }
 
   /** Reports to the hub, and learns its position and the feeds. */
@@ -290,8 +305,13 @@ export class Uplink {
   /** Takes one page of the site's feeds. */
   async #applyFeeds(view: HubView): Promise<boolean> {
     this.#feeds.review(view);
-    if (!this.#mustApplyFeeds(view)) return false;
-    if ((await this.#feeds.step(view)) === 'progress') return true;
+    const outcome = this.#mustApplyFeeds(view) ? await this.#feeds.step(view) : null;
+    if (outcome === null || this.#isClosed) {
+      this.#downloads.expectNothing();
+      return false;
+    }
+    if (outcome === 'ready' && view.align()) return this.#applyFeeds(view);
+    if (outcome !== 'stale') return true;
     this.#schedule.refreshSoon(this.#parts.pace.lingerMs);
     return false;
   }

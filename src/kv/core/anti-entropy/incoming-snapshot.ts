@@ -91,8 +91,11 @@ export class IncomingSnapshot<Op, Value> {
       const { key, operation, part } = entry;
       const isDelete = rules.machine.isDelete(operation);
       if ((part !== true && !isDelete) || stampsOf(entry).every((stamp) => whole.includes(stamp))) return true;
+      const rest = { rule: 'inapplicable', winner: null, concurrent: 'unknown' } as const;
+      // Only a put or delete is known to have its effect once it arrives after all.
+      const isSetAside = rules.machine.isBlind(operation) && rules.machine.outdatedOf(operation) === null;
       if (!isDelete || log.readClaimed(key) !== null)
-        ledger.add({ key, lost: nameOf(entry), operation, rule: 'inapplicable', winner: null, concurrent: 'unknown' });
+        ledger.add({ key, lost: nameOf(entry), operation, ...rest }, { isSetAside });
       return false;
     });
   }

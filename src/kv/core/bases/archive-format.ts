@@ -65,15 +65,18 @@ export interface StoredConflict<Op> {
   readonly conflict: Conflict<Op>;
   /** The replica's uptime when it recorded the conflict, in milliseconds. */
   readonly at: number;
+  /** True if its write lost to no other, but was set aside with an abandoned snapshot. A peer may still deliver it. */
+  readonly isSetAside: boolean;
   /** Its name in the archive, which encodes all but its operation and its causes. */
   readonly label: string;
 }
 
-type Label<Op> = [at: number, conflict: Omit<Conflict<Op>, 'operation' | 'causes'>];
+type Label<Op> = [at: number, conflict: Omit<Conflict<Op>, 'operation' | 'causes'>, isSetAside?: true];
 
-export function labelled<Op>(conflict: Conflict<Op>, at: number): StoredConflict<Op> {
+export function labelled<Op>(conflict: Conflict<Op>, at: number, isSetAside: boolean): StoredConflict<Op> {
   const { operation: _operation, causes: _causes, ...rest } = conflict;
-  return { conflict, at, label: JSON.stringify([at, rest] satisfies Label<Op>) };
+  const label: Label<Op> = isSetAside ? [at, rest, true] : [at, rest];
+  return { conflict, at, isSetAside, label: JSON.stringify(label) };
 }
 
 export function encodeConflict<Op>(key: string, { lost, operation, causes = [] }: Conflict<Op>): Write<Op> {
@@ -84,8 +87,8 @@ export function encodeConflict<Op>(key: string, { lost, operation, causes = [] }
 }
 
 export function decodeConflict<Op>(label: string, { operation, overToo: causes }: Write<Op>): StoredConflict<Op> {
-  const [at, rest] = JSON.parse(label) as Label<Op>;
-  return { conflict: { ...rest, operation, ...(causes && { causes }) }, at, label };
+  const [at, rest, isSetAside = false] = JSON.parse(label) as Label<Op>;
+  return { conflict: { ...rest, operation, ...(causes && { causes }) }, at, isSetAside, label };
 }
 
 function emptyEntry<Op>(key: string, { origin, acceptTime }: AcceptStamp, machine: Machine<Op>): Write<Op> {

@@ -107,6 +107,11 @@ test('restore says which time the permissions are from, whatever the name of the
   expect(out).toContain(`note the permissions are from ${taken}; repeat later revocations before the replica serves`);
 });
 
+test('restore says that links and throttles are not restored, and how to start with a limit', async () => {
+  const { out } = await restore(siteWith([day(1)]));
+  expect(out).toMatch(/^note a backup has no links or throttles;.* --throttle or --hub-throttle$/m);
+});
+
 test.each([
   [day(1), /^taken 2020-01-01T03:00:00Z$.*from 2020-01-01T03:00:00Z;/ms],
   ['monday.backup', /^taken unknown$.*from the time of the backup;/ms],

@@ -125,6 +125,7 @@ export async function restoreLines(
     // A cluster with certificates may have had no permission record yet, so the note does not depend on their number.
     `note the permissions are from ${taken ?? 'the time of the backup'}; repeat later revocations before the replica ` +
       'serves (docs/operate/backup.md)',
+    'note a backup has no links or throttles; to keep a link limited or paused, start with --throttle or --hub-throttle',
   ];
   if (group === null) return lines;
   const postgres = baseBackupOf(group);

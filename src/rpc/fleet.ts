@@ -3,7 +3,7 @@ import type { ReplicaId } from '../base/ids.js';
 import type { Notice } from '../base/notice.js';
 import { type Done, fail } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
-import { bool, type Codec, enumeration, list, nullable, optional, recordOf, required } from './codec.js';
+import { bool, type Codec, enumeration, list, nullable, optional, recordOf, required, structOf } from './codec.js';
 import { clusterName, message, peerName, replicaId, time } from './schema.js';
 
 /* The messages behind `barista fleet`. barista.thrift describes their fields. Times are Unix milliseconds. */
@@ -19,6 +19,7 @@ export interface PeerSighting {
   readonly isConnected: boolean;
   readonly lostAt: number | null;
   readonly behindSince: number | null;
+  readonly isPaused?: boolean | undefined;
 }
 
 /** A replica's statement about itself, with `facts`, or about a linked peer, with `sighting`. */
@@ -41,7 +42,7 @@ export type WithFleetNews<Message> = Message & { readonly fleet?: FleetNews | un
 
 export interface FleetMember {
   readonly id: string;
-  readonly state: 'connected' | 'absent' | 'revoked' | 'unknown';
+  readonly state: 'connected' | 'paused' | 'absent' | 'revoked' | 'unknown';
   readonly release: string | null;
   readonly heardAt: number | null;
   readonly behindMs: number | null;
@@ -69,6 +70,7 @@ const sighting = recordOf<PeerSighting>('PeerSighting', {
   isConnected: required(1, bool),
   lostAt: nullable(2, time),
   behindSince: nullable(3, time),
+  isPaused: optional(4, bool),
 });
 
 export const fleetRecord: Codec<FleetRecord> = recordOf<FleetRecord>('FleetRecord', {
@@ -85,22 +87,26 @@ export const fleetNews: Codec<FleetNews> = recordOf<FleetNews>('FleetNews', {
   records: required(3, list(fleetRecord)),
 });
 
-const state = enumeration<FleetMember['state']>('FleetState', {
+const state = enumeration<Exclude<FleetMember['state'], 'paused'>>('FleetState', {
   connected: ['CONNECTED', 1],
   absent: ['ABSENT', 2],
   revoked: ['REVOKED', 3],
   unknown: ['UNKNOWN', 4],
 });
 
-const member = recordOf<FleetMember>('FleetMember', {
-  id: required(1, peerName),
-  state: required(2, state),
-  release: nullable(3, clusterName),
-  heardAt: nullable(4, time),
-  behindMs: nullable(5, time),
-  certificatesEnd: nullable(6, time),
-  notices: required(7, list(notice)),
-});
+/** Release 0.7.0 rejects an unknown state, so a pause is a field of its own. */
+const member = structOf<FleetMember>('FleetMember')
+  .required(1, 'id', peerName, (it) => it.id)
+  .required(2, 'state', state, (it) => (it.state === 'paused' ? 'absent' : it.state))
+  .optional(3, 'release', clusterName, (it) => it.release)
+  .optional(4, 'heardAt', time, (it) => it.heardAt)
+  .optional(5, 'behindMs', time, (it) => it.behindMs)
+  .optional(6, 'certificatesEnd', time, (it) => it.certificatesEnd)
+  .required(7, 'notices', list(notice), (it) => it.notices)
+  .optional(8, 'isPaused', bool, (it) => it.state === 'paused' || null)
+  .build((id, sent, release, heardAt, behindMs, certificatesEnd, notices, isPaused) => {
+    return { id, state: isPaused === true ? 'paused' : sent, release, heardAt, behindMs, certificatesEnd, notices };
+  });
 
 export const fleetReply: Codec<FleetReply> = recordOf<FleetReply>('FleetReply', { members: required(1, list(member)) });
 

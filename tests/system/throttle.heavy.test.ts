@@ -81,6 +81,59 @@ describe.concurrent('a throttle at the shop', () => {
     expect(rate).toBeGreaterThan(LEAST_RATE);
   });
 
+  test('lets small writes reach a shop behind NAT while it uploads one large value', async (context) => {
+    const { office, shop } = await openShop(context, { advertise: '127.0.0.1:1' });
+    await until('the office has the first write', async () => (await linkOf(office, 'shop'))?.oneWay === 'in');
+    await shop.throttle('office', { bytesPerSecond: 10_000 });
+    const sent = async () => (await linkOf(shop, 'office')).traffic.sentBytes;
+    const before = await sent();
+    await fill(shop, 1, 800_000);
+    await until('the upload runs', async () => (await sent()) > before + 15_000);
+    for (const key of ['price', 'discount']) {
+      await office.session().put(key, '5');
+      await until('it has arrived', async () => (await shop.session().get(key)).value === '5', { timeoutMs: 20_000 });
+    }
+    expect(await countAt(office)).toBe(0);
+    expect((await linkOf(office, 'shop')).lastError).toBeNull();
+    await shop.throttle('office', { bytesPerSecond: null });
+    await until('the value has arrived', async () => (await countAt(office)) === 1);
+  });
+
+  test('does not make a shop behind NAT unreachable while its first upload is one large value', async (context) => {
+    const office = await openReplica({ id: 'office', listen: 0 });
+    context.onTestFinished(() => office.close());
+    const shop = await openReplica({
+      id: 'shop',
+      listen: 0,
+      advertise: '127.0.0.1:1',
+      peers: [`127.0.0.1:${office.address.port}`],
+      throttle: { office: { bytesPerSecond: 5_000, paused: true } },
+    });
+    context.onTestFinished(() => shop.close());
+    await fill(shop, 1, 800_000);
+    await shop.throttle('office', { paused: false });
+    const link = context.expect.poll(() => linkOf(office, 'shop'), { timeout: 20_000 });
+    await link.toMatchObject({ oneWay: 'in', lastError: null });
+    expect(await countAt(office)).toBe(0);
+  });
+
+  test('shows as paused in the fleet at both ends, behind NAT too, until the peer is gone', async (context) => {
+    const { office, shop } = await openShop(context, { advertise: '127.0.0.1:1' });
+    const fleetAt = async ({ address }) => {
+      const words = [BIN, 'fleet', '--json', '--timeout', '30s', '--at', `127.0.0.1:${address.port}`];
+      const { exitCode, stdout } = await execa('node', words, { reject: false });
+      const rows = stdout.split('\n').map((line) => JSON.parse(line));
+      return { exitCode, ...Object.fromEntries(rows.map(({ id, state }) => [id, state])) };
+    };
+    const poll = (replica) => context.expect.poll(() => fleetAt(replica), { timeout: 30_000, interval: 500 });
+    await poll(office).toMatchObject({ shop: 'connected', till: 'connected' });
+    await shop.throttle('office', { paused: true });
+    await poll(office).toEqual({ exitCode: 0, office: 'connected', shop: 'paused', till: 'paused' });
+    await poll(shop).toEqual({ exitCode: 0, office: 'paused', shop: 'connected', till: 'connected' });
+    await office.close();
+    await poll(shop).toMatchObject({ exitCode: 1, office: 'absent' });
+  });
+
   test('is set by the command, shown in the status, and kept across a restart unless an option replaces it', async (context) => {
     const { shop, reopen, dataDir } = await openShop(context);
     const run = (line) =>

@@ -1,5 +1,6 @@
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { createCluster } from '../../src/testing/library.js';
+import { Network } from '../../src/testing/network.js';
 
 const HOUR_MS = 3_600_000;
 const countAt = async (replica, prefix) => (await replica.session().collection(prefix).scan().toArray()).length;
@@ -10,7 +11,22 @@ function fill(replica, prefix, count) {
   return Promise.all(Array.from({ length: count }, (_, i) => values.put(`${i}`, 'x'.repeat(1_000))));
 }
 
-async function openShop() {
+/** A longer `advance` would skip the heartbeats. */
+async function pass(cluster, ms) {
+  for (let left = ms; left > 0; left -= 60_000) await cluster.advance(Math.min(left, 60_000));
+}
+
+/** Makes every connection to the shop fail. */
+function hideShop() {
+  const { open } = Network.prototype;
+  const spy = vi.spyOn(Network.prototype, 'open').mockImplementation(function (from, to, address, onLost) {
+    return open.call(this, from, address.startsWith('shop.') ? null : to, address, onLost);
+  });
+  onTestFinished(() => spy.mockRestore());
+}
+
+async function openShop({ isBehindNat = false } = {}) {
+  if (isBehindNat) hideShop();
   const cluster = createCluster();
   onTestFinished(cluster.close);
   const office = await cluster.openReplica({ id: 'office', peers: [] });
@@ -66,6 +82,60 @@ test('a link that both ends have paused needs both to resume', async () => {
   await office.throttle('shop', { paused: false });
   await cluster.advance(5_000);
   expect(await countAt(office, 'sale/')).toBe(1);
+});
+
+test('a shop behind NAT tells the office of its pause, also after a restart of either', async () => {
+  let { cluster, office, shop } = await openShop({ isBehindNat: true });
+  await cluster.advance(30_000);
+  expect((await linkOf(office, 'shop')).oneWay).toBe('in');
+  await shop.throttle('office', { paused: true });
+  await fill(office, 'price/', 1);
+  const expectPause = async (...spans) => {
+    for (const ms of spans) {
+      await pass(cluster, ms);
+      expect(await linkOf(office, 'shop')).toMatchObject({ lastError: null, pausedByPeer: true });
+      expect((await office.status()).notices.join()).not.toMatch(/unreachable/);
+    }
+  };
+  await expectPause(1_000, 70_000, 100_000, HOUR_MS);
+  office = await cluster.restart(office);
+  await expectPause(5_000, HOUR_MS);
+  expect(await countAt(shop, 'price/')).toBe(0);
+
+  await shop.throttle('office', { paused: false });
+  await cluster.advance(5_000);
+  expect(await countAt(shop, 'price/')).toBe(1);
+  expect((await linkOf(office, 'shop')).pausedByPeer).toBeUndefined();
+  await shop.close();
+  shop = await cluster.openReplica({ id: 'shop', peers: ['office'], throttle: { office: { paused: true } } });
+  await expectPause(5_000, HOUR_MS);
+});
+
+test.for([
+  ['that the office can reach', {}],
+  ['behind NAT', { isBehindNat: true }],
+])('a paused shop %s that loses power is unreachable within minutes', async ([, options]) => {
+  const { cluster, office, shop } = await openShop(options);
+  await shop.throttle('office', { paused: true });
+  await pass(cluster, HOUR_MS);
+  expect((await linkOf(office, 'shop')).pausedByPeer).toBe(true);
+  cluster.partition(shop);
+  await pass(cluster, 200_000);
+  const { pausedByPeer, lastError } = await linkOf(office, 'shop');
+  expect(pausedByPeer).toBeUndefined();
+  expect(lastError).toMatch(/ERR_CONN|ERR_TIMEOUT/);
+});
+
+test('a shop behind NAT syncs at once when the office ends a long pause', async () => {
+  const { cluster, office, shop } = await openShop({ isBehindNat: true });
+  await office.throttle('shop', { paused: true });
+  await Promise.all([fill(office, 'price/', 1), fill(shop, 'sale/', 1)]);
+  await pass(cluster, HOUR_MS);
+  expect(await countAt(office, 'sale/')).toBe(0);
+  await office.throttle('shop', { paused: false });
+  await cluster.advance(10_000);
+  expect([await countAt(shop, 'price/'), await countAt(office, 'sale/')]).toEqual([1, 1]);
+  expect((await linkOf(office, 'shop')).lastError).toBeNull();
 });
 
 test('a limit holds on a distant link, and is no stall', async () => {

@@ -58,6 +58,7 @@ function missingOf({ origin, links }: Status, id: string): string | null {
 }
 
 function contactOf(member: FleetMember | undefined): string {
-  if (member?.state === 'connected') return ', which is still connected. If it keeps running, it joins again';
+  if (member?.state === 'connected' || member?.state === 'paused')
+    return ', which is still connected. If it keeps running, it joins again';
   return member?.heardAt == null ? '' : `, which was last heard at ${timeText(member.heardAt)}`;
 }

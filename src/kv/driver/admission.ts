@@ -33,7 +33,7 @@ export class Admission {
     const asked = `${peer} ${request.to}`;
     if (refusal === null) {
       this.#refused.delete(asked);
-      const paused = this.#parts.limits?.refusalOf(peer);
+      const paused = 'paused' in request ? null : this.#parts.limits?.refusalOf(peer);
       return paused?.told(paused.message) ?? neighbours.linkTo(peer);
     }
     // The peer asks again every second, for as long as it takes to correct this.

@@ -46,6 +46,11 @@ export class BundleHandler<Op> implements BundleService<Op> {
     this.#imports.receive(batch, done);
   }
 
+  /** The peers whose pushes are in progress. */
+  get pushers(): Iterable<ReplicaId> {
+    return this.#imports.pushers;
+  }
+
   arriving(): void {
     this.#imports.arriving();
   }

@@ -26,6 +26,10 @@ export class ImportHandler<Op> {
     this.#context = context;
   }
 
+  get pushers(): Iterable<ReplicaId> {
+    return this.#live.keys();
+  }
+
   begin(offer: BundleOffer, done: Done<ImportReply>): void {
     this.#last += 1;
     const number = this.#last;

@@ -85,7 +85,7 @@ export class LinkLimits {
     return succeed(undefined);
   }
 
-  /** Returns a connection that makes no calls while the link is paused. */
+  /** Returns a connection that makes no calls while the link is paused, except for the heartbeat of the pause. */
   pausable<Op>(peer: ReplicaId, connection: LinkConnection<Op>, timers: Timers): LinkConnection<Op> {
     const guarded =
       <Request, Reply>(call: (request: Request, timeoutMs: number, done: Done<Reply>) => void): typeof call =>
@@ -94,9 +94,11 @@ export class LinkLimits {
         if (refusal === null) call.call(connection, request, timeoutMs, done);
         else timers.soon(() => done(fail(refusal)));
       };
+    const news = guarded(connection.news);
     return {
       pull: guarded(connection.pull),
-      news: guarded(connection.news),
+      news: (notice, timeoutMs, done) =>
+        notice.paused === undefined ? news(notice, timeoutMs, done) : connection.news(notice, timeoutMs, done),
       beginImport: guarded(connection.beginImport),
       importBatch: guarded(connection.importBatch),
       close: () => connection.close(),

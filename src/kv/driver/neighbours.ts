@@ -79,11 +79,7 @@ export class Neighbours {
     const link = peer === null ? undefined : links.get(peer);
     const wasPaused = link?.contact.refusal != null;
     const outcome = limits.change(peer, change);
-    if (link !== undefined && wasPaused !== (link.contact.refusal !== null)) {
-      link.contact.pauseChanged();
-      link.schedule.peerCalled();
-      link.schedule.wake();
-    }
+    if (link !== undefined && wasPaused !== (link.contact.refusal !== null)) link.pauseChanged();
     return outcome;
   }
 

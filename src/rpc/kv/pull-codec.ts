@@ -324,13 +324,15 @@ export const newsRequest: Codec<UpdateNotice> = structOf<UpdateNotice>('NewsRequ
   .optional(6, 'surveys', list(survey), ({ surveys }) => some(surveys?.asked))
   .optional(7, 'surveyAnswers', list(surveyAnswer), ({ surveys }) => some(surveys?.answers))
   .optional(8, 'budgetMs', milliseconds, (news) => news.budgetMs ?? null)
-  .build((terms, from, to, fresh, told, asked, answers, budgetMs) => ({
+  .optional(9, 'paused', bool, (news) => news.paused ?? null)
+  .build((terms, from, to, fresh, told, asked, answers, budgetMs, paused) => ({
     terms,
     from,
     to,
     fresh,
     ...(told === null ? {} : { told }),
     ...(budgetMs === null ? {} : { budgetMs }),
+    ...(paused === null ? {} : { paused }),
     ...(asked === null && answers === null ? {} : { surveys: { asked: asked ?? [], answers: answers ?? [] } }),
   }));
 

@@ -181,7 +181,7 @@ export class Fleet {
 
   #isConnected(peer: ReplicaId): boolean {
     const contact = this.#parts.driver.linkTo(peer)?.contact;
-    return contact !== undefined && (contact.works || contact.oneWay === 'in');
+    return contact !== undefined && !contact.isPaused && (contact.works || contact.oneWay === 'in');
   }
 
   #save(): void {
@@ -238,7 +238,8 @@ export class Fleet {
       const lastAt = this.#contactAt.get(subject) ?? (before?.isConnected === true ? this.#stoppedAt : null);
       const lostAt = isConnected ? null : steadied(before?.lostAt ?? null, lastAt);
       const behindSince = behindSinceOf(before?.behindSince ?? null, lags.get(subject), isConnected, now);
-      const sighting = { isConnected, lostAt, behindSince };
+      const isPaused = this.#parts.driver.linkTo(subject)?.contact.isPausedAndPresent === true;
+      const sighting = { isConnected, lostAt, behindSince, ...(isPaused && { isPaused }) };
       if (!isDeepStrictEqual(before, sighting)) this.records.publish({ author, subject, sighting }, now);
     }
   }

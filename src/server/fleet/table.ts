@@ -35,6 +35,8 @@ export interface FleetView {
 interface Path {
   readonly until: number;
   readonly behindSince: number;
+  /** True if each of them works now, or is paused. */
+  readonly isIntact: boolean;
 }
 
 /** Derives a row for each member. */
@@ -50,24 +52,32 @@ export function fleetTable(view: FleetView): readonly FleetMember[] {
     .sort((a, b) => compareIds(a.id, b.id));
 }
 
-/** Finds the path that worked last. A replica that is cut off cannot withdraw its sightings, so they count only until then. */
+/** Finds an intact path, or else the one that worked last. A replica that is cut off cannot withdraw its sightings, so they count only until then. */
 function pathsFrom(self: string, records: readonly FleetRecord[]): ReadonlyMap<string, Path> {
   const byAuthor = new Map<string, FleetRecord[]>(records.map(({ author }) => [author, []]));
   for (const record of records) byAuthor.get(record.author)?.push(record);
 
-  const paths = new Map<string, Path>([[self, { until: CONNECTED, behindSince: Number.POSITIVE_INFINITY }]]);
+  const paths = new Map<string, Path>([
+    [self, { until: CONNECTED, behindSince: Number.POSITIVE_INFINITY, isIntact: true }],
+  ]);
   const queue = [...paths];
   for (const [id, path] of queue) {
     for (const { subject, sighting } of paths.get(id) === path ? (byAuthor.get(id) ?? []) : []) {
       if (sighting === undefined) continue;
       const until = Math.min(path.until, sighting.isConnected ? CONNECTED : (sighting.lostAt ?? 0));
-      if (until <= (paths.get(subject)?.until ?? -1)) continue;
-      const longer = { until, behindSince: Math.min(path.behindSince, sighting.behindSince ?? path.behindSince) };
+      const isIntact = path.isIntact && (sighting.isConnected || sighting.isPaused === true);
+      const behindSince = Math.min(path.behindSince, sighting.behindSince ?? path.behindSince);
+      const longer = { until, behindSince, isIntact };
+      if (!isBetter(longer, paths.get(subject))) continue;
       paths.set(subject, longer);
       queue.push([subject, longer]);
     }
   }
   return paths;
+}
+
+function isBetter(path: Path, than: Path | undefined): boolean {
+  return than === undefined || (path.isIntact === than.isIntact ? path.until > than.until : path.isIntact);
 }
 
 function rowOf(member: Listed, facts: MemberFacts | undefined, path: Path | undefined, view: FleetView): FleetMember {
@@ -87,7 +97,7 @@ function rowOf(member: Listed, facts: MemberFacts | undefined, path: Path | unde
 function stateOf({ isRevoked, attestedAt }: Listed, path: Path | undefined, now: number): FleetMember['state'] {
   if (isRevoked) return 'revoked';
   if (path === undefined) return now - attestedAt < ATTESTED_MS ? 'unknown' : 'absent';
-  return path.until === CONNECTED ? 'connected' : 'absent';
+  return path.until === CONNECTED ? 'connected' : path.isIntact ? 'paused' : 'absent';
 }
 
 function behindMsOf(path: Path | undefined, heardAt: number | null, { writtenAt, now }: FleetView): number | null {

@@ -2,7 +2,7 @@ import { BaristaError, type ErrorCode } from '../../../base/errors.js';
 import type { LinkLimit } from '../../../base/flow/link-limit.js';
 import type { ReplicaId } from '../../../base/ids.js';
 import { HeldPoll } from '../../../base/long-poll.js';
-import type { Outcome } from '../../../base/outcome.js';
+import type { Done, Outcome } from '../../../base/outcome.js';
 import { isUnreachable, mayBeElsewhere } from '../../../base/retry/failures.js';
 import { StepError, type StepFailure, stepFailureOf } from '../../../base/step-error.js';
 import type { LinkFailure, OneWay } from '../../core/messages/admin.js';
@@ -16,6 +16,8 @@ import { isRejection } from './rejections.js';
 const LOG_AFTER_MS = 2_000;
 /** A peer that pulled within this time, in milliseconds, counts as present. */
 const PRESENT_MS = 60_000;
+/** The heartbeat of a paused link may be renewed this long after its budget, in milliseconds. */
+const RENEWAL_MS = 60_000;
 /** The longest interval between the pulls of an idle link, in milliseconds. */
 export const IDLE_PULL_MS_MAX = 30 * 60_000;
 
@@ -46,7 +48,13 @@ export class Contact {
   /** The number of requests and replies that have come from the peer. A call that is only outstanding shows nothing. */
   signs = 0;
   /** True if the peer has refused the last pull, because its operator has paused the link. */
-  isPausedByPeer = false;
+  isRefusedAsPaused = false;
+  /** True if the last heartbeat of this replica's paused link has failed. */
+  isPauseUnanswered = false;
+  /** The peer's heartbeat while the link is paused. It is answered early if this replica resumes the link. */
+  readonly #pauseHeartbeat: HeldPoll;
+  /** The last such heartbeat: whether the peer has paused the link, and for how long that holds. */
+  #pauseHeard: { readonly paused: boolean; readonly at: number; readonly forMs: number } | null = null;
   /** True if writes are pushed to the peer, because it cannot pull. */
   pushes = false;
   /** When the peer last pulled over a connection of its own; null if it never did. */
@@ -61,6 +69,7 @@ export class Contact {
     this.heartbeat = new HeldPoll(context.timers, () => {
       this.#askedAt &&= this.#now;
     });
+    this.#pauseHeartbeat = new HeldPoll(context.timers, () => undefined);
   }
 
   /** The error code of the last pull; null if it succeeded, none was tried, the peer pushes its writes, or the link is paused. */
@@ -83,12 +92,42 @@ export class Contact {
     return this.isPausedByPeer || this.limit?.throttle.paused === true;
   }
 
+  /** True if the peer's operator has paused the link. That ends when the peer falls silent. */
+  get isPausedByPeer(): boolean {
+    return this.isRefusedAsPaused || (this.#isPauseHeard && this.#pauseHeard?.paused === true);
+  }
+
+  /** True if the link is paused, and a heartbeat in either direction shows that the peer is present. */
+  get isPausedAndPresent(): boolean {
+    const isCalling = this.isRefusedAsPaused || this.limit?.throttle.paused === true;
+    return this.isPaused && (this.#isPauseHeard || (isCalling && !this.isPauseUnanswered));
+  }
+
+  get #isPauseHeard(): boolean {
+    return this.#pauseHeard !== null && Math.abs(this.#now - this.#pauseHeard.at) < this.#pauseHeard.forMs;
+  }
+
+  /** Holds the heartbeat of a paused link. `paused` is as in `UpdateNotice`. */
+  holdPauseHeartbeat(paused: boolean, budgetMs: number, done: Done<void>): void {
+    const heldMs = Math.min(budgetMs, IDLE_PULL_MS_MAX);
+    this.#pauseHeard = { paused, at: this.#now, forMs: heldMs + RENEWAL_MS };
+    // The peer may wait for the end of a pause that has ended already.
+    this.#pauseHeartbeat.hold(paused || this.refusal !== null ? heldMs : 0, done);
+  }
+
+  /** Answers the peer's heartbeats, which makes it pull. */
+  releaseHeartbeats(): void {
+    this.heartbeat.signal();
+    this.#pauseHeartbeat.signal();
+    this.#pauseHeartbeat.acknowledge();
+  }
+
   /** Records that the link was paused or resumed here. Earlier errors say nothing any more. */
   pauseChanged(): void {
-    this.works = this.isPausedByPeer = false;
+    this.works = this.isRefusedAsPaused = false;
     this.#lastError = this.#pullError = this.#pushError = this.#failureAtPeer = null;
     // The peer pulls, and so learns of the change.
-    this.heartbeat.signal();
+    this.releaseHeartbeats();
   }
 
   /** The side that carries the writes of both; null if each side pulls, or if that is not known yet. */
@@ -138,13 +177,19 @@ export class Contact {
     this.#pushError = outcome.ok ? null : outcome.error;
   }
 
+  /** Records that part of a large batch has arrived during the peer's push. It may be the first, and take minutes. */
+  pushArriving(): void {
+    this.#peerPushedAt = this.#now;
+  }
+
   /** Records that the peer pulls, so that nothing need be pushed to it. */
   asked(): void {
     this.signs += 1;
     this.#askedAt = this.#now;
     this.pushes = false;
     if (this.isPausedByPeer) this.#lastError = this.#pullError = null;
-    this.isPausedByPeer = false;
+    this.isRefusedAsPaused = false;
+    this.#pauseHeard = null;
     this.#failureAtPeer = null;
     this.#pushError = null;
     this.heartbeat.acknowledge();
@@ -159,10 +204,11 @@ export class Contact {
   batchApplied(route: Route, size: number): void {
     const peer = this.#peer;
     if (route !== 'bundle') this.signs += 1;
-    if (route !== 'bundle') this.isPausedByPeer = false;
+    if (route !== 'bundle') this.isRefusedAsPaused = false;
     if (route === 'pushed') this.#failureAtPeer = null;
     if (size > 0) this.arrivedAt = Math.floor(this.#now);
     if (route === 'own') {
+      this.#pauseHeard = null;
       this.works = !this.isPaused;
       this.#lastError = null;
       this.#pullError = null;
@@ -204,9 +250,8 @@ export class Contact {
     this.#lastError = code;
     this.#pullError = error;
     this.lastMessage = message;
-    this.isPausedByPeer = error.reason === 'paused' && !(error instanceof PausedHere);
-    const isLogged =
-      error.reason !== 'paused' && this.oneWay !== 'in' && !this.#isRetired() && this.#failures.failed(this.#now);
+    this.isRefusedAsPaused = error.reason === 'paused' && !(error instanceof PausedHere);
+    const isLogged = !this.isPaused && this.oneWay !== 'in' && !this.#isRetired() && this.#failures.failed(this.#now);
     if (isLogged) this.#context.log.warn({ peer, code }, `cannot pull from replica ${peer}, retrying: ${message}`);
   }
 

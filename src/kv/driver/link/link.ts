@@ -9,6 +9,7 @@ import type { LinkConnection } from '../../core/ports/connections.js';
 import type { DriverContext } from '../context.js';
 import { Contact } from './contact.js';
 import { Notifier, withOwnWrites } from './notifier.js';
+import { PauseHeartbeat } from './pause-heartbeat.js';
 import type { LinkSteps } from './ports.js';
 import { Pulls } from './pulls.js';
 import { Pusher } from './pusher.js';
@@ -40,6 +41,7 @@ export class Link<Op> {
   readonly #hasAll: () => boolean;
   readonly #pusher: Pusher<Op>;
   readonly #notifier: Notifier;
+  readonly #pauseHeartbeat: PauseHeartbeat<Op>;
   readonly #connection: LinkConnection<Op>;
   /** The peer's latest known incarnation. */
   #incarnation = 0;
@@ -76,7 +78,8 @@ export class Link<Op> {
     this.#hasAll = () => this.#held !== null && steps.isCoveredBy(withOwnWrites(...this.#held));
     const awaitsDelegate = (): boolean | null => this.delegate && !this.delegate.#hasAll();
     const parts = { peer, connection, steps, context, contact, pulls, pusher, hasAll: this.#hasAll, awaitsDelegate };
-    this.schedule = new Schedule(parts);
+    this.#pauseHeartbeat = new PauseHeartbeat({ ...parts, recheck: () => this.schedule.retry() });
+    this.schedule = new Schedule({ ...parts, updatePause: () => this.#pauseHeartbeat.update() });
     this.schedule.start();
   }
 
@@ -117,6 +120,14 @@ export class Link<Op> {
   asked(): void {
     this.schedule.peerCalled();
     this.contact.asked();
+  }
+
+  /** Records that an operator has paused or resumed the link here. */
+  pauseChanged(): void {
+    this.contact.pauseChanged();
+    this.schedule.peerCalled();
+    this.schedule.wake();
+    this.#pauseHeartbeat.update();
   }
 
   /** Records that this replica has a new incarnation, whose writes the peer has yet to pull. */
@@ -190,8 +201,9 @@ export class Link<Op> {
   close(): void {
     this.schedule.stop();
     this.pulls.stop();
+    this.#pauseHeartbeat.stop();
     this.#connection.close();
-    this.contact.heartbeat.signal();
+    this.contact.releaseHeartbeats();
     this.pulls.close();
   }
 }

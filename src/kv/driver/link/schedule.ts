@@ -21,7 +21,7 @@ const RETRY_WINDOW_FRACTION = 1 / 5;
 /** After an event that notices do not announce, the interval is this fraction of the time since: it quadruples. */
 const WOKEN_FRACTION = 3 / 4;
 /** How long after its budget the answer to a heartbeat may arrive, in milliseconds. */
-const HEARTBEAT_GRACE_MS = 10_000;
+export const HEARTBEAT_GRACE_MS = 10_000;
 const HELD_MS_MIN = 100;
 /** The pause after a pull that found nothing, as a multiple of its duration, and the longest pause in milliseconds. */
 const IDLE_FACTOR = 20;
@@ -46,6 +46,8 @@ interface ScheduleParts<Op> {
   readonly contact: Contact;
   readonly pulls: Pulls<Op>;
   readonly pusher: Pusher<Op>;
+  /** See `PauseHeartbeat.update`. */
+  readonly updatePause: () => void;
   /** True if the peer is known to hold every write that this replica claims. */
   readonly hasAll: () => boolean;
   /** True if the peer's delegate lacks some of them; null if it has no delegate. */
@@ -213,6 +215,7 @@ export class Schedule<Op> {
     const { context, contact } = this.#parts;
     if (this.#isStopped) return;
     this.#startHeartbeat();
+    this.#parts.updatePause();
     // On a slow link, pulls that find nothing take a small part of the time.
     const delayMs = Math.max(contact.oneWay === 'in' ? UNREACHABLE_MS : this.#pauseMs, periodMs);
     const dueAt = this.#now + delayMs;

@@ -114,8 +114,10 @@ test('a purge fails if its checkpoint does', async () => {
   await expect(fill(open(), 1, 1)).rejects.toMatchObject({ code: 'ERR_STORAGE' });
 });
 
+// Test files share a process, so the collector may free what another has left, in the middle of a measurement.
 test.each([PUT, { kind: 'increment', by: 1 } as const])(
   'full caches take no more memory than their limits: $kind',
+  { timeout: 120_000, retry: 2 },
   async (operation) => {
     setFlagsFromString('--expose-gc');
     const collect = runInNewContext('gc') as () => void;
@@ -157,5 +159,4 @@ test.each([PUT, { kind: 'increment', by: 1 } as const])(
     // Both must stay reachable until here.
     expect([storage.size, histories.read('k0')?.kind]).toEqual([20 * keys, 'value']);
   },
-  120_000,
 );

@@ -1,5 +1,4 @@
 import { type BaristaError, toBaristaError } from '../base/errors.js';
-import type { Origin } from '../base/ids.js';
 import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, type Outcome } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
@@ -8,6 +7,7 @@ import { type Answering, type AuthenticateReply, answerCall } from '../kv/core/m
 import type { KvOperation } from '../kv/machine/kv.js';
 import { FieldError, malformed } from '../net/field-error.js';
 import type { BinaryReader } from '../net/thrift.js';
+import { type CallingPeer, isContentCall } from './calling-peer.js';
 import { type ConfirmDrop, NO_HUB } from './confirm-drop.js';
 import { type AnswerFleet, NO_FLEET } from './fleet.js';
 import { type InspectionService, NO_INSPECTIONS } from './inspection.js';
@@ -31,8 +31,7 @@ export interface Replier {
   /** The error for a call that was queued too long; null if it is to be served. */
   readonly overload: BaristaError | null;
   reply<Reply>(form: ReplyForm<Reply>, call: ServedCall, outcome: Outcome<Reply>): void;
-  /** Reports the replica that a call of a link names as its sender. */
-  calledBy(from: Origin): void;
+  readonly peer: Pick<CallingPeer, 'id' | 'called'>;
   /** Reports that the service broke its contract. */
   reportBug(message: string, thrown: unknown): void;
 }
@@ -99,9 +98,9 @@ function served(method: Method<unknown, unknown>, answer: Answer, metrics: Metri
         metrics?.completed(method.name, refused, since);
         return;
       }
-      const isOfLink = method.usesDeltas || method.call === 'readAttachment';
-      const from = isOfLink ? (request as { readonly from?: Origin }).from : undefined;
-      if (from !== undefined) replier.calledBy(from);
+      const { peer } = replier;
+      peer.called(method, request, replier.principal);
+      if (peer.id !== undefined && isContentCall(method)) request = { ...(request as object), caller: peer.id };
       const call = { sequenceId, inflates: reader.senderInflates, rows };
       let answered = false;
       const done = (outcome: Outcome<unknown>): void => {

@@ -1,6 +1,5 @@
 import type { Socket } from 'node:net';
 import { BaristaError, isError, toBaristaError } from '../base/errors.js';
-import { type Origin, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import type { Log } from '../base/log.js';
 import { fail, type Outcome } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
@@ -31,9 +30,9 @@ import {
   messageHead,
   REPORTS_PROGRESS,
 } from '../net/thrift.js';
-import type { TrafficMeter } from '../net/traffic-meter.js';
 import type { Turns } from '../net/turns.js';
 import { Backlog } from './backlog.js';
+import { CallingPeer, type LinkedPeers } from './calling-peer.js';
 import { Deltas } from './deltas.js';
 import { applicationException } from './failure-codec.js';
 import type { Replier, ServedCall, ServedMethod } from './served-methods.js';
@@ -63,7 +62,7 @@ interface ConnectionSettings {
   readonly stallMsMax: number;
   readonly waitMsMax: number;
   /** See `ListenOptions`. */
-  readonly meterOf?: ((peer: ReplicaId) => TrafficMeter | undefined) | undefined;
+  readonly peers?: LinkedPeers | undefined;
   readonly log: Log;
   /** A throttled log for rejected clients, which may retry every second. */
   readonly refusals: Log;
@@ -92,8 +91,7 @@ export class ServerConnection implements Replier, TableEntry {
   #history: { readonly sent: FrameHistory; readonly received: FrameHistory } | null = null;
   /** True if the last call of a link asked for them. */
   #packs = false;
-  /** Counts the connection's traffic; undefined unless the client is a linked replica. */
-  #countTraffic: (() => void) | undefined;
+  readonly peer: CallingPeer;
   /** The size of the large replies sent since the connection last asked for a turn. */
   #repliedBytes = 0;
   #working = false;
@@ -147,16 +145,16 @@ export class ServerConnection implements Replier, TableEntry {
         socket.destroy();
       },
     });
-    if (principal.kind === 'replica') this.#countFor(principal.id as ReplicaId);
+    this.peer = new CallingPeer(socket, principal, settings.peers);
     socket.on('data', (chunk: Buffer) => {
-      this.#countTraffic?.();
+      this.peer.countTraffic();
       if (this.#ended) return;
       if (this.#awaitsTurn) return this.#enqueue(chunk);
       this.#splitter.push(chunk);
       this.#arrivedAt = null;
       this.#work();
     });
-    socket.on('end', () => this.#countTraffic?.());
+    socket.on('end', () => this.peer.countTraffic());
     socket.on('drain', () => this.#work());
     // A reset by the client affects only this connection; 'close' follows.
     socket.on('error', () => undefined);
@@ -197,17 +195,6 @@ export class ServerConnection implements Replier, TableEntry {
       this.#countHeld();
     }
     this.#workSoon();
-  }
-
-  calledBy(from: Origin): void {
-    // Only without TLS does the caller's word count. A certificate may have named the peer before it was linked.
-    if (this.#countTraffic !== undefined) return;
-    if (this.principal.kind === 'anybody') this.#countFor(replicaIdOf(from));
-    else if (this.principal.kind === 'replica') this.#countFor(this.principal.id as ReplicaId);
-  }
-
-  #countFor(peer: ReplicaId): void {
-    this.#countTraffic = this.#settings.meterOf?.(peer)?.watch(this.#socket);
   }
 
   reportBug(message: string, thrown: unknown): void {

@@ -1,7 +1,6 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Address } from '../base/address.js';
-import type { ReplicaId } from '../base/ids.js';
 import { type Log, SILENT_LOG } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, succeed } from '../base/outcome.js';
@@ -25,8 +24,8 @@ import { isLoopback } from '../net/local-network.js';
 import { type Admitted, type Arrival, SecureListener } from '../net/secure-listener.js';
 import { throttledLog } from '../net/throttled-log.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
-import type { TrafficMeter } from '../net/traffic-meter.js';
 import { Turns } from '../net/turns.js';
+import type { LinkedPeers } from './calling-peer.js';
 import type { ConfirmDrop } from './confirm-drop.js';
 import type { AnswerFleet } from './fleet.js';
 import type { InspectionService } from './inspection.js';
@@ -59,8 +58,8 @@ export interface ListenOptions {
   readonly waitMsMax?: number;
   readonly idleMsMin?: number;
   readonly heldBytesMax?: number;
-  /** Returns the meter for the connections of a peer; undefined if that is not linked. */
-  readonly meterOf?: (peer: ReplicaId) => TrafficMeter | undefined;
+  /** Absent: no connection counts for a link. */
+  readonly peers?: LinkedPeers;
   readonly log?: Log;
   readonly metrics?: Metrics | undefined;
 }
@@ -107,7 +106,7 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
     frameBytesMax: options.frameBytesMax ?? FRAME_BYTES_MAX,
     stallMsMax: options.stallMsMax ?? STALL_MS_MAX,
     waitMsMax: options.waitMsMax ?? WAIT_MS_MAX,
-    meterOf: options.meterOf,
+    peers: options.peers,
     log,
     refusals: throttledLog(log),
   };

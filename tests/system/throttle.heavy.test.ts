@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -7,6 +7,7 @@ import { execa } from 'execa';
 import { describe, expect, test } from 'vitest';
 import { binary, openReplica } from '../../src/server/library.js';
 import { until } from '../hub/until.js';
+import { libraryOf } from './releases/released.js';
 
 const RATE = 50_000;
 /** Only shows that data moves: a busy machine is slower than the limit. paused-links.test.ts has the exact rate. */
@@ -14,15 +15,15 @@ const LEAST_RATE = 2_000;
 const BIN = 'dist/src/bin/main.cjs';
 
 /** A shop with a neighbour on its own network, and an office. The neighbour is not linked with the office. */
-async function openShop({ onTestFinished }, options = {}) {
+async function openShop({ onTestFinished }, options = {}, openOffice = openReplica) {
   const dataDir = mkdtempSync(join(tmpdir(), 'barista-throttle-'));
   const opened = [];
   onTestFinished(async () => {
     await Promise.all(opened.map((replica) => replica.close()));
     rmSync(dataDir, { recursive: true, force: true });
   });
-  const open = async (all) => opened[opened.push(await openReplica({ listen: 0, ...all })) - 1];
-  const [office, till] = [await open({ id: 'office' }), await open({ id: 'till' })];
+  const open = async (all, openOne = openReplica) => opened[opened.push(await openOne({ listen: 0, ...all })) - 1];
+  const [office, till] = [await open({ id: 'office' }, openOffice), await open({ id: 'till' })];
   const peers = [office, till].map(({ address }) => `127.0.0.1:${address.port}`);
   const reopen = (more) => open({ id: 'shop', dataDir, peers, ...more });
   const shop = await reopen(options);
@@ -38,12 +39,21 @@ function fill(replica, count, bytes) {
 const countAt = async (replica) => (await replica.session().collection('k/', binary).scan().toArray()).length;
 const linkOf = async (replica, peer) => (await replica.status()).links.find((link) => link.peer === peer);
 
-/** The rate of the shop's link to the office in one direction, over four seconds. */
-async function rateAt(shop, direction) {
+const PHOTO_BYTES = 3_000_000;
+const BEHIND_NAT = { advertise: '127.0.0.1:1' };
+const putPhoto = (replica, key = '1') => replica.session().attachments('photo/').put(key, randomBytes(PHOTO_BYTES));
+
+function photoArrives(replica) {
+  const photos = replica.session().attachments('photo/');
+  return until('the photo has arrived', async () => (await (await photos.get('1'))?.bytes())?.length === PHOTO_BYTES);
+}
+
+/** The rate of a link in one direction, over four seconds. */
+async function rateAt(shop, direction, peer = 'office') {
   await sleep(1_500);
-  const [before, begunAt] = [(await linkOf(shop, 'office')).traffic[direction], performance.now()];
+  const [before, begunAt] = [(await linkOf(shop, peer)).traffic[direction], performance.now()];
   await sleep(4_000);
-  return (1_000 * ((await linkOf(shop, 'office')).traffic[direction] - before)) / (performance.now() - begunAt);
+  return (1_000 * ((await linkOf(shop, peer)).traffic[direction] - before)) / (performance.now() - begunAt);
 }
 
 describe.concurrent('a throttle at the shop', () => {
@@ -79,6 +89,54 @@ describe.concurrent('a throttle at the shop', () => {
     const rate = await rateAt(shop, direction);
     expect(rate).toBeLessThan(1.4 * RATE);
     expect(rate).toBeGreaterThan(LEAST_RATE);
+  });
+
+  test('limits and counts an attachment that the peer pushes', async (context) => {
+    const { office, shop } = await openShop(context, BEHIND_NAT);
+    await office.throttle('shop', { bytesPerSecond: RATE });
+    await putPhoto(shop);
+    const rate = await rateAt(office, 'receivedBytes', 'shop');
+    expect(rate).toBeLessThan(1.4 * RATE);
+    expect(rate).toBeGreaterThan(LEAST_RATE);
+
+    await office.throttle('shop', { bytesPerSecond: null });
+    await photoArrives(office);
+    expect((await linkOf(office, 'shop')).traffic.receivedBytes).toBeGreaterThan(PHOTO_BYTES);
+  });
+
+  test('lets attachments move in both directions at once behind NAT', async (context) => {
+    const { office, shop } = await openShop(context, { ...BEHIND_NAT, throttle: { office: { bytesPerSecond: RATE } } });
+    await Promise.all([putPhoto(shop, 'up'), putPhoto(office, 'down')]);
+    const traffic = async () => (await linkOf(shop, 'office')).traffic;
+    const least = ({ sentBytes, receivedBytes }, before = { sentBytes: 0, receivedBytes: 0 }) =>
+      Math.min(sentBytes - before.sentBytes, receivedBytes - before.receivedBytes);
+    await until('both have begun', async () => least(await traffic()) > RATE);
+    const before = await traffic();
+    await sleep(3_000);
+    expect(least(await traffic(), before)).toBeGreaterThan(RATE / 2);
+  });
+
+  test('limits, counts and pauses the attachments that an office of 0.7.0 fetches, and no others', async (context) => {
+    const released = await import(libraryOf('4a79b3f8', 'library.js'));
+    const { office, till, shop, dataDir } = await openShop(context, {}, released.openReplica);
+    await shop.throttle('office', { bytesPerSecond: RATE });
+    await putPhoto(shop);
+    const rate = await rateAt(shop, 'sentBytes');
+    expect(rate).toBeLessThan(1.4 * RATE);
+    expect(rate).toBeGreaterThan(LEAST_RATE);
+
+    // The office is in the middle of a turn. The till and the backup call from the same host.
+    await shop.throttle('office', { paused: true, bytesPerSecond: null });
+    await photoArrives(till);
+    const file = `${dataDir}.backup`;
+    context.onTestFinished(() => rmSync(file, { force: true }));
+    await execa('node', [BIN, 'backup', file, '--at', `127.0.0.1:${shop.address.port}`]);
+    expect(statSync(file).size).toBeGreaterThan(PHOTO_BYTES);
+    expect((await linkOf(shop, 'office')).traffic.sentBytes).toBeLessThan(PHOTO_BYTES / 2);
+
+    await shop.throttle('office', { paused: false });
+    await photoArrives(office);
+    expect((await linkOf(shop, 'office')).traffic.sentBytes).toBeGreaterThan(PHOTO_BYTES);
   });
 
   test('lets small writes reach a shop behind NAT while it uploads one large value', async (context) => {

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createCluster } from '../../src/testing/library.js';
 import { Network } from '../../src/testing/network.js';
@@ -62,6 +63,22 @@ test('a pause stops both directions in mid-transfer, is no stall at either end, 
   await cluster.advance(20_000);
   expect(await arrived()).toEqual([300, 300]);
   expect((await linkOf(office, 'shop')).pausedByPeer).toBeUndefined();
+});
+
+test.each([9_000, 100_000])('the peer goes on fetching an attachment once a pause of %i ms ends', async (pauseMs) => {
+  const { cluster, office, shop } = await openShop();
+  cluster.setLink([shop, office], { bytesPerSecond: 20_000, delayMs: 10 });
+  await shop.session().attachments('photo/').put('1', randomBytes(400_000));
+  await cluster.advance(2_000);
+  await shop.throttle('office', { paused: true });
+  await cluster.advance(pauseMs);
+
+  cluster.setLink([shop, office], { bytesPerSecond: 1_000_000, delayMs: 10 });
+  await shop.throttle('office', { paused: false });
+  const resumedAt = cluster.now;
+  await cluster.converge();
+  expect(cluster.now - resumedAt).toBeGreaterThan(300);
+  expect(cluster.now - resumedAt).toBeLessThan(5_000);
 });
 
 test('writes that only a paused link could carry have a notice that says so', async () => {

@@ -2,6 +2,8 @@ import type * as messages from '../../kv/core/messages/attachment.js';
 import { bool, type Codec, list, nullable, optional, recordOf, required } from '../codec.js';
 import { bytesMax, count, hexName, key, origin, value } from '../schema.js';
 
+type OnWire<Request extends messages.ContentRequest> = Omit<Request, 'caller'>;
+
 const attachmentName = recordOf<messages.AttachmentName>('AttachmentName', {
   key: required(1, key),
   hash: required(2, hexName),
@@ -13,19 +15,24 @@ const content = recordOf<Omit<messages.AttachmentName, 'key'>>('AttachmentConten
   size: required(2, count),
 });
 
-export const writeAttachmentRequest: Codec<messages.WriteAttachmentRequest> = recordOf('WriteAttachmentRequest', {
-  key: required(1, key),
-  upload: nullable(2, hexName),
-  content: nullable(3, content),
-  offset: required(4, count),
-  bytes: required(5, value),
-});
+export const writeAttachmentRequest: Codec<OnWire<messages.WriteAttachmentRequest>> = recordOf(
+  'WriteAttachmentRequest',
+  {
+    key: required(1, key),
+    upload: nullable(2, hexName),
+    content: nullable(3, content),
+    offset: required(4, count),
+    bytes: required(5, value),
+    from: optional(6, origin, 'sender'),
+  },
+);
 
 export const writeAttachmentReply: Codec<messages.WriteAttachmentReply> = recordOf('WriteAttachmentReply', {
   received: required(1, count),
+  bytesMax: optional(2, bytesMax),
 });
 
-export const readAttachmentRequest: Codec<messages.ReadAttachmentRequest> = recordOf('ReadAttachmentRequest', {
+export const readAttachmentRequest: Codec<OnWire<messages.ReadAttachmentRequest>> = recordOf('ReadAttachmentRequest', {
   name: required(1, attachmentName),
   offset: required(2, count),
   bytesMax: required(3, bytesMax),
@@ -38,9 +45,9 @@ export const readAttachmentReply: Codec<messages.ReadAttachmentReply> = recordOf
   received: required(2, count),
 });
 
-export const missingAttachmentsRequest: Codec<messages.MissingAttachmentsRequest> = recordOf(
+export const missingAttachmentsRequest: Codec<OnWire<messages.MissingAttachmentsRequest>> = recordOf(
   'MissingAttachmentsRequest',
-  { skip: required(1, count) },
+  { skip: required(1, count), from: optional(2, origin, 'sender') },
 );
 
 export const missingAttachmentsReply: Codec<messages.MissingAttachmentsReply> = recordOf('MissingAttachmentsReply', {

@@ -1,6 +1,5 @@
 import type { Address } from '../../base/address.js';
 import { toBaristaError } from '../../base/errors.js';
-import type { ReplicaId } from '../../base/ids.js';
 import { fail, promised, succeed } from '../../base/outcome.js';
 import { NO_GROUP } from '../../group/host/calls.js';
 import { LinkKeeper } from '../../kv/driver/link-keeper.js';
@@ -78,7 +77,7 @@ export async function listen(assembly: Assembly, store: Store, { host, port }: A
     remains,
     inspections: servedInspections(relay, control),
     fleet: opened.fleet === undefined ? NO_FLEET : servedFleet(opened.fleet, store),
-    meterOf: (peer: ReplicaId) => store.meters.from(peer),
+    peers: store.meters,
     tls: store.certificates,
     log: options.log,
     metrics: options.metrics,

@@ -25,6 +25,9 @@ export const MISSING_PAGE = 64;
 /** How long one attachment is replicated before the next gets its turn. */
 export const TURN_MS = 5_000;
 
+/** On a limited link, a piece has at most the bytes of this time. */
+export const LIMITED_PIECE_MS = 1_000;
+
 /** The inactivity timeout of a call to a peer. The last piece of an upload waits for a flush. */
 export const CALL_MS = 30_000;
 

@@ -2,19 +2,30 @@ import { Pace } from '../../attachments/pace.js';
 import { upload } from '../../attachments/upload.js';
 import { type Address, formatAddress } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
+import type { LinkLimit } from '../../base/flow/link-limit.js';
 import type { Origin, ReplicaId } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import { promised } from '../../base/outcome.js';
 import { isUnreachable } from '../../base/retry/failures.js';
-import type { Cancel, Timers } from '../../base/time.js';
+import type { Timers } from '../../base/time.js';
 import type * as messages from '../../kv/core/messages/attachment.js';
 import type { Contact } from '../../kv/driver/link/contact.js';
 import type { StoreConnection } from '../environment.js';
 import { type ContentStore, claimOf } from './content-store.js';
-import { ASK_MS, CALL_MS, MISSING_PAGE, RETRY_MS_MAX, RETRY_MS_MIN, TURN_MS, WANTED_MAX } from './limits.js';
+import {
+  ASK_MS,
+  CALL_MS,
+  LIMITED_PIECE_MS,
+  MISSING_PAGE,
+  RETRY_MS_MAX,
+  RETRY_MS_MIN,
+  TURN_MS,
+  WANTED_MAX,
+} from './limits.js';
+import { Rounds } from './rounds.js';
 
-/** On a limited link, a piece has at most the bytes of this time. */
-const LIMITED_PIECE_MS = 1_000;
+/** The interval between rounds that have nothing to do, in milliseconds. */
+const IDLE_MS = 5 * RETRY_MS_MIN;
 
 type Name = messages.AttachmentName;
 
@@ -26,7 +37,7 @@ export interface ReachablePeer {
   readonly needsPushes: boolean;
   /** True if another peer passes this replica's writes on to it, so that it can fetch their content there. */
   readonly isCovered: boolean;
-  readonly contact: Pick<Contact, 'limit' | 'isPaused'>;
+  readonly contact: Pick<Contact, 'limit' | 'isPaused' | 'refusal'>;
 }
 
 export interface ReplicatorParts {
@@ -61,10 +72,16 @@ interface Wanted {
   readonly retry: Retry;
 }
 
-interface Peer {
-  readonly id: ReplicaId;
+/** Carries content in one direction. On a shared connection, a request to fetch would wait behind a piece being pushed. */
+interface Channel {
   readonly connection: StoreConnection;
   readonly pace: Pace;
+}
+
+interface Peer {
+  readonly id: ReplicaId;
+  readonly inbound: Channel;
+  readonly outbound: Channel;
   contact: ReachablePeer['contact'];
   /** When to ask it what it is missing. */
   readonly push: Retry;
@@ -76,7 +93,7 @@ interface Peer {
   warned: string | null;
 }
 
-/** Fetches missing content from peers, and pushes content to the peers that cannot fetch it. One piece is in flight. */
+/** Fetches missing content from peers, and pushes content to the peers that cannot fetch it. Each has one piece in flight. */
 export class Replicator {
   readonly #parts: ReplicatorParts;
   /** By claim, in the order of their turns. */
@@ -87,12 +104,14 @@ export class Replicator {
   readonly #peers = new Map<string, Peer>();
   /** When the current series of pushes began, and until when covered peers get none. */
   #relay = { since: 0, until: 0 };
-  #cancelTimer: Cancel | null = null;
-  #round: Promise<void> | null = null;
+  readonly #fetches: Rounds;
+  readonly #pushes: Rounds;
   #isClosed = false;
 
   constructor(parts: ReplicatorParts) {
     this.#parts = parts;
+    this.#fetches = new Rounds(parts.timers, () => this.#fetchRound());
+    this.#pushes = new Rounds(parts.timers, () => this.#pushRound());
   }
 
   get missing(): number {
@@ -110,7 +129,7 @@ export class Replicator {
     const claim = claimOf(name);
     if (!this.#wanted.has(claim) && this.#wanted.size < WANTED_MAX)
       this.#wanted.set(claim, { name, retry: new Retry() });
-    this.#schedule(0);
+    this.#wake();
   }
 
   /** Moves missing content to the front, because a reader waits for it. */
@@ -124,7 +143,7 @@ export class Replicator {
   stored(name: Name): void {
     this.#wanted.delete(claimOf(name));
     for (const { push } of this.#peers.values()) push.reset();
-    this.#schedule(0);
+    this.#wake();
   }
 
   /** Returns a function that forgets the content that is missing now, unless it is among the `referenced` claims. */
@@ -139,8 +158,8 @@ export class Replicator {
   async isAtPeer(name: Name): Promise<boolean> {
     if (this.#isClosed) return false;
     this.#updatePeers();
-    const request = { name, offset: name.size, bytesMax: 1, replicates: true };
-    const ask = async ({ connection }: Peer): Promise<void> => {
+    const request = { name, offset: name.size, bytesMax: 1, replicates: true, from: this.#parts.origin() };
+    const ask = async ({ inbound: { connection } }: Peer): Promise<void> => {
       const reply = promised<messages.ReadAttachmentReply>((done) => connection.readAttachment(request, ASK_MS, done));
       if ((await reply).bytes === null) throw gone();
     };
@@ -152,9 +171,8 @@ export class Replicator {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#cancelTimer?.();
-    for (const { connection } of this.#peers.values()) connection.close();
-    await this.#round;
+    for (const peer of this.#peers.values()) disconnect(peer);
+    await Promise.all([this.#fetches.close(), this.#pushes.close()]);
   }
 
   get #now(): number {
@@ -162,28 +180,26 @@ export class Replicator {
   }
 
   /** Rounds begin with the first attachment. They send nothing unless something is due. */
-  #schedule(delayMs: number): void {
-    if (this.#isClosed || this.#round !== null || (this.#cancelTimer !== null && delayMs > 0)) return;
-    this.#cancelTimer?.();
-    this.#cancelTimer = this.#parts.timers.after(delayMs, () => {
-      this.#cancelTimer = null;
-      this.#round = this.#run().then((isBusy) => {
-        this.#round = null;
-        this.#schedule(isBusy ? 0 : this.#wanted.size > 0 ? RETRY_MS_MIN : 5 * RETRY_MS_MIN);
-      });
-    });
+  #wake(): void {
+    this.#fetches.wake();
+    this.#pushes.wake();
   }
 
-  /** Fetches for one turn, and pushes for one turn to each peer. Returns true if more is due. */
-  async #run(): Promise<boolean> {
+  /** Fetches for one turn. Returns the delay before the next. */
+  async #fetchRound(): Promise<number> {
     this.#updatePeers();
-    let isBusy = false;
     const until = this.#now + TURN_MS;
     for (const claim of this.#peers.size === 0 ? [] : this.#turns()) {
-      isBusy = this.#now >= until;
-      if (isBusy || this.#isClosed) break;
       await this.#fetch(claim, until);
+      if (this.#now >= until || this.#isClosed) return 0;
     }
+    return this.#wanted.size > 0 ? RETRY_MS_MIN : IDLE_MS;
+  }
+
+  /** Pushes for one turn to each peer. Returns the delay before the next round. */
+  async #pushRound(): Promise<number> {
+    this.#updatePeers();
+    let isBusy = false;
     const peers = [...this.#peers.values()].filter((peer) => peer.needsPushes && this.#parts.store.count > 0);
     for (const peer of peers.sort((a, b) => Number(a.isCovered) - Number(b.isCovered))) {
       const begunAt = this.#now;
@@ -191,9 +207,10 @@ export class Replicator {
       peer.push.later(begunAt);
       if (!(await this.#attempt(peer, () => this.#push(peer)))) continue;
       peer.push.reset();
+      isBusy ||= this.#now >= begunAt + TURN_MS;
       if (!peer.isCovered) this.#awaitRelay(begunAt);
     }
-    return isBusy;
+    return isBusy ? 0 : IDLE_MS;
   }
 
   /** Gives the covered peers time to fetch what was pushed. Their pause between attempts has grown during the upload. */
@@ -214,9 +231,9 @@ export class Replicator {
 
   #updatePeers(): void {
     const reachable = new Map(this.#parts.peers().map((peer) => [`${peer.id} ${formatAddress(peer.address)}`, peer]));
-    for (const [name, { connection }] of this.#peers) {
+    for (const [name, peer] of this.#peers) {
       if (reachable.has(name)) continue;
-      connection.close();
+      disconnect(peer);
       this.#peers.delete(name);
     }
     for (const [name, peer] of reachable) {
@@ -227,11 +244,10 @@ export class Replicator {
         known.contact = peer.contact;
         continue;
       }
-      const connection = this.#parts.reach(peer);
       this.#peers.set(name, {
         ...peer,
-        connection,
-        pace: new Pace(),
+        inbound: { connection: this.#parts.reach(peer), pace: new Pace() },
+        outbound: { connection: this.#parts.reach(peer), pace: new Pace() },
         push: new Retry(),
         fetch: new Retry(),
         warned: null,
@@ -257,13 +273,12 @@ export class Replicator {
   }
 
   /** Returns false if the peer does not have the content. */
-  async #fetchFrom({ connection, pace, contact }: Peer, name: Name, until: number): Promise<boolean> {
+  async #fetchFrom({ inbound: { connection, pace }, contact }: Peer, name: Name, until: number): Promise<boolean> {
     const { store, timers, origin } = this.#parts;
     let offset = Math.min(await store.received(name), name.size);
     for (let isFirst = true; !store.has(name) && (isFirst || this.#now < until); isFirst = false) {
       const { limit } = contact;
-      for (let ms = limit?.receiving.waitMs ?? 0; ms > 0 && !this.#isClosed; ms = limit?.receiving.waitMs ?? 0)
-        await new Promise<void>((resolve) => timers.after(ms, resolve));
+      await untilPaid(limit, timers, () => this.#isClosed);
       if (contact.isPaused) break;
       const bytes = await pace.run(async (paced) => {
         const bytesMax = Math.min(paced, limit?.bytesIn(LIMITED_PIECE_MS) ?? paced);
@@ -282,30 +297,33 @@ export class Replicator {
   }
 
   /** Sends the peer what it is missing, for one turn. Returns true if anything was sent. */
-  async #push({ connection, pace, contact }: Peer): Promise<boolean> {
-    const { store } = this.#parts;
+  async #push({ outbound: { connection, pace }, contact }: Peer): Promise<boolean> {
+    const { store, origin } = this.#parts;
     const held: Name[] = [];
     for (let skip = 0; held.length === 0 && skip < WANTED_MAX; skip += MISSING_PAGE) {
       const { missing } = await promised<messages.MissingAttachmentsReply>((done) =>
-        connection.missingAttachments({ skip }, CALL_MS, done),
+        connection.missingAttachments({ skip, from: origin() }, CALL_MS, done),
       );
       held.push(...missing.filter((name) => store.has(name)));
       if (missing.length < MISSING_PAGE) break;
     }
     const until = this.#now + TURN_MS;
+    let bytesMax = Number.POSITIVE_INFINITY;
     // The smallest go first, so that a video does not hold up the photos.
     for (const name of held.sort((a, b) => a.size - b.size)) {
       const isComplete = await upload({
         pace,
         start: 0,
         end: name.size,
-        read: async (offset, length) => (await store.read(name, offset, length)) ?? Promise.reject(gone()),
+        read: async (offset, length) =>
+          (await store.read(name, offset, Math.min(length, bytesMax))) ?? Promise.reject(gone()),
         send: async (offset, bytes) => {
-          const request = { key: name.key, upload: null, content: name, offset, bytes };
-          const reply = promised<messages.WriteAttachmentReply>((done) =>
+          const request = { key: name.key, upload: null, content: name, offset, bytes, from: origin() };
+          const reply = await promised<messages.WriteAttachmentReply>((done) =>
             connection.writeAttachment(request, CALL_MS, done),
           );
-          return (await reply).received;
+          bytesMax = reply.bytesMax ?? Number.POSITIVE_INFINITY;
+          return reply.received;
         },
         onProgress: () => this.#now < until && !contact.isPaused,
       });
@@ -321,10 +339,10 @@ export class Replicator {
       peer.fetch.reset();
       return result;
     } catch (thrown) {
-      const { code, message } = toBaristaError(thrown);
-      // The link reports a peer that is down, and the peer of an earlier release has no content.
+      const { code, message, reason } = toBaristaError(thrown);
+      // The link reports a peer that is down or paused, and the peer of an earlier release has no content.
       const isAbsent = isUnreachable(code) || code === 'ERR_UNKNOWN_METHOD' || code === 'ERR_CLOSED';
-      if (isAbsent) peer.fetch.later(this.#now);
+      if (isAbsent || reason === 'paused') peer.fetch.later(this.#now);
       else if (code !== peer.warned) {
         peer.warned = code;
         this.#parts.log.warn(
@@ -335,6 +353,17 @@ export class Replicator {
       return false;
     }
   }
+}
+
+/** Resolves once the bytes received so far are within the link's limit, or `isClosed` holds. */
+export async function untilPaid(limit: LinkLimit | undefined, timers: Timers, isClosed: () => boolean): Promise<void> {
+  for (let ms = limit?.receiving.waitMs ?? 0; ms > 0 && !isClosed(); ms = limit?.receiving.waitMs ?? 0)
+    await new Promise<void>((resolve) => timers.after(ms, resolve));
+}
+
+function disconnect({ inbound, outbound }: Peer): void {
+  inbound.connection.close();
+  outbound.connection.close();
 }
 
 function gone(): BaristaError {

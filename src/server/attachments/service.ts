@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { clearTimeout, setTimeout } from 'node:timers';
 import { setImmediate as yieldTurn } from 'node:timers/promises';
+import { BLOCK_BYTES } from '../../attachments/hashing.js';
 import { isContent } from '../../attachments/reference.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
@@ -15,9 +16,9 @@ import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { Collector } from './collector.js';
 import type { ContentStore } from './content-store.js';
 import type { Files } from './files.js';
-import { COLLECT_MS_MAX, FIRST_COLLECT_MS_MAX } from './limits.js';
+import { COLLECT_MS_MAX, FIRST_COLLECT_MS_MAX, LIMITED_PIECE_MS } from './limits.js';
 import { findReferences, type Keys, nameIn } from './references.js';
-import { type ReachablePeer, Replicator, type ReplicatorParts } from './replicator.js';
+import { type ReachablePeer, Replicator, type ReplicatorParts, untilPaid } from './replicator.js';
 
 /** A check replies once it has hashed this much content, or has run this long. */
 const CHECK_BYTES = 64 * 1024 * 1024;
@@ -57,13 +58,9 @@ export class AttachmentService {
   #isSearched: boolean;
 
   readonly calls: Answering<KvOperation, Uint8Array, AttachmentCallName> = {
-    writeAttachment: (request, done) =>
-      settle(
-        this.store.write(request).then((received) => ({ received })),
-        done,
-      ),
-    readAttachment: (request, done) => settle(this.#read(request), done),
-    missingAttachments: ({ skip }, done) => done(succeed({ missing: this.#replicator.list(skip) })),
+    writeAttachment: this.#unlessPaused((request, done) => settle(this.#write(request), done)),
+    readAttachment: this.#unlessPaused((request, done) => settle(this.#read(request), done)),
+    missingAttachments: this.#unlessPaused(({ skip }, done) => done(succeed({ missing: this.#replicator.list(skip) }))),
     checkAttachments: ({ after }, done) => settle(this.#check(after), done),
   };
 
@@ -170,6 +167,29 @@ export class AttachmentService {
       const { code, message } = toBaristaError(thrown);
       if (!this.#closing.signal.aborted) this.#parts.log.warn({ code }, `cannot collect attachments: ${message}`);
     }
+  }
+
+  #contactOf({ caller }: messages.ContentRequest): ReachablePeer['contact'] | undefined {
+    return caller === undefined ? undefined : this.#parts.driver.linkTo(caller)?.contact;
+  }
+
+  #unlessPaused<Request extends messages.ContentRequest, Reply>(
+    answer: (request: Request, done: Done<Reply>) => void,
+  ): typeof answer {
+    return (request, done) => {
+      const refusal = this.#contactOf(request)?.refusal ?? null;
+      if (refusal === null) answer(request, done);
+      else done(fail(refusal));
+    };
+  }
+
+  /** A peer pushes one piece at a time, so a late reply keeps it within the limit of its link. */
+  async #write(request: messages.WriteAttachmentRequest): Promise<messages.WriteAttachmentReply> {
+    const received = await this.store.write(request);
+    const limit = this.#contactOf(request)?.limit;
+    await untilPaid(limit, this.#parts.timers, () => this.#closing.signal.aborted);
+    const bytesMax = limit?.bytesIn(LIMITED_PIECE_MS) ?? BLOCK_BYTES;
+    return bytesMax < BLOCK_BYTES ? { received, bytesMax } : { received };
   }
 
   async #read({

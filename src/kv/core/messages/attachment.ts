@@ -1,4 +1,4 @@
-import type { Origin } from '../../../base/ids.js';
+import type { Origin, ReplicaId } from '../../../base/ids.js';
 
 /* The calls that transfer the content of attachments. The core knows only their references, which are values. */
 
@@ -9,8 +9,16 @@ export interface AttachmentName {
   readonly size: number;
 }
 
+/** A call that a replica may make for one of its links, which then counts, limits and pauses it. */
+export interface ContentRequest {
+  /** The calling replica; absent for a client, and for releases up to 0.7.0. */
+  readonly from?: Origin | undefined;
+  /** The linked peer to which the server has attributed the connection. It is not on the wire. */
+  readonly caller?: ReplicaId | undefined;
+}
+
 /** Continues an upload. The upload completes, durably, when the replica has all bytes of `content`. */
-export interface WriteAttachmentRequest {
+export interface WriteAttachmentRequest extends ContentRequest {
   readonly key: string;
   /** A random name for an upload whose hash is unknown at its start; null: the upload is named by `content`. */
   readonly upload: string | null;
@@ -23,16 +31,16 @@ export interface WriteAttachmentRequest {
 export interface WriteAttachmentReply {
   /** The number of bytes that the replica has. It ignores a request with any other offset. */
   readonly received: number;
+  /** For a replica whose link is limited here: the most bytes that its next piece should have. */
+  readonly bytesMax?: number | undefined;
 }
 
-export interface ReadAttachmentRequest {
+export interface ReadAttachmentRequest extends ContentRequest {
   readonly name: AttachmentName;
   readonly offset: number;
   readonly bytesMax: number;
   /** True for a replica or a backup, which needs the permission to replicate instead of that to read the key. */
   readonly replicates: boolean;
-  /** The replica that fetches the content, so that its link counts and limits the reply. */
-  readonly from?: Origin | undefined;
 }
 
 export interface ReadAttachmentReply {
@@ -43,7 +51,7 @@ export interface ReadAttachmentReply {
 }
 
 /** Lists the content that the replica is waiting for, so that a peer that it cannot reach can push it. */
-export interface MissingAttachmentsRequest {
+export interface MissingAttachmentsRequest extends ContentRequest {
   /** The number of entries to skip. */
   readonly skip: number;
 }

@@ -119,6 +119,8 @@ export class Link<Op> {
   /** Records that the peer pulls, so that nothing need be pushed to it. */
   asked(): void {
     this.schedule.peerCalled();
+    // The peer has resumed the link. Only a pull of its own shows this replica that the link works.
+    if (this.contact.isPausedByPeer) this.schedule.wake();
     this.contact.asked();
   }
 

@@ -11,6 +11,11 @@ import type { LinkSteps } from './ports.js';
 
 /** The round trips by which the timeout of a request grows within a long pull. */
 const TIMEOUT_ROUND_TRIPS = 3;
+/**
+ * The most by which it grows, in milliseconds. A connection tolerates a multiple of the timeout in silence, and the round
+ * trip of a large write is mostly its transmission. Until a request times out, the hidden writes of its pull have no notice.
+ */
+const TIMEOUT_GROWTH_MS_MAX = 6_000;
 /** On a limited link, a batch has at most the bytes of this time, in milliseconds. */
 const LIMITED_MS = 250;
 
@@ -90,7 +95,8 @@ export class BatchRequests<Op> {
     const piece = isMeasured ? flow.sent(askedAt, request.bytesMax) : null;
     if (piece !== null) this.#inFlight.set(piece, flow);
     // The reply queues behind the batches before it, and behind the traffic of other programs.
-    const timeoutMs = context.settings.pullTimeoutMs + (this.#isFirst ? 0 : TIMEOUT_ROUND_TRIPS * flow.roundTripMs);
+    const growthMs = this.#isFirst ? 0 : Math.min(TIMEOUT_ROUND_TRIPS * flow.roundTripMs, TIMEOUT_GROWTH_MS_MAX);
+    const timeoutMs = context.settings.pullTimeoutMs + growthMs;
     this.#isFirst = false;
     const limit = this.#isBundle || contact.limit?.throttle.bytesPerSecond === null ? undefined : contact.limit;
     limit?.receiving.take(request.bytesMax);

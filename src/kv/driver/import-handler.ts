@@ -62,7 +62,7 @@ export class ImportHandler<Op> {
 
   /** Extends the deadline of a peer's push, because the request for its next batch may be queued behind its download. */
   sending(peer: ReplicaId): void {
-    this.#live.get(peer)?.extend();
+    this.#live.get(peer)?.allowForQueue();
   }
 
   close(): void {

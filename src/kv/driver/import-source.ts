@@ -6,6 +6,9 @@ import type { PullBatch, PullRequest, UpdateNotice } from '../core/messages/mess
 import type { DriverContext } from './context.js';
 import type { PullSource } from './link/ports.js';
 
+/** The longest time for which a request may be queued behind the sender's download, in milliseconds. */
+const QUEUED_MS_MAX = 45_000;
+
 /**
  * The sender of an import, as a pull sees it. Each of its calls answers one request, and is held until its reply can carry
  * the next. A peer that pushes numbered batches takes several requests in one reply, which keeps a distant link busy.
@@ -16,6 +19,7 @@ export class ImportSource<Op> implements PullSource<Op> {
   readonly #number: number;
   readonly #isLive: boolean;
   readonly #timers: Timers;
+  readonly #clock: DriverContext['clock'];
   readonly #partTimeoutMs: number;
   /** The sender's latest call, until it has its reply. */
   #caller: Done<ImportReply> | null;
@@ -29,10 +33,14 @@ export class ImportSource<Op> implements PullSource<Op> {
   /** Set once the pull has ended. The calls that are still in flight get the same reply. */
   #ended: { readonly reply: Outcome<ImportReply>; readonly forget: () => void } | null = null;
   #cancelTimeout: Cancel | null = null;
+  /** When the last request was made, or the last part arrived. */
+  #movedAt = 0;
 
-  constructor(number: number, isLive: boolean, { settings, timers }: DriverContext, caller: Done<ImportReply>) {
+  constructor(number: number, isLive: boolean, context: DriverContext, caller: Done<ImportReply>) {
+    const { settings, timers, clock } = context;
     this.#number = number;
     this.#timers = timers;
+    this.#clock = clock;
     this.#partTimeoutMs = isLive ? settings.livePartTimeoutMs : settings.importPartTimeoutMs;
     this.#isLive = isLive;
     this.#caller = caller;
@@ -55,6 +63,16 @@ export class ImportSource<Op> implements PullSource<Op> {
 
   /** Restarts the timeout for the next part. */
   extend(): void {
+    this.#movedAt = this.#clock.now();
+    this.#restartTimeout();
+  }
+
+  /** Restarts it although nothing has arrived. Without a limit, a long download would hide that the push has stalled. */
+  allowForQueue(): void {
+    if (Math.abs(this.#clock.now() - this.#movedAt) < QUEUED_MS_MAX) this.#restartTimeout();
+  }
+
+  #restartTimeout(): void {
     this.#cancelTimeout?.();
     if (this.#asked.size === 0) return this.#ended?.forget();
     this.#cancelTimeout = this.#timers.after(this.#partTimeoutMs, () => {

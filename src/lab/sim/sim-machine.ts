@@ -9,7 +9,7 @@ import type { StateMachine } from '../../base/state-machine.js';
 import type { GroupStatus } from '../../group/host/calls.js';
 import type { ServedGroup } from '../../group/host/served-group.js';
 import { withAnswers } from '../../kv/core/messages/calls.js';
-import type { ClusterTerms, PullBatch, ReadRequest } from '../../kv/core/messages/messages.js';
+import type { ClusterTerms, PullBatch, PullRequest, ReadRequest } from '../../kv/core/messages/messages.js';
 import type { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { ReplicaConfig } from '../../kv/core/replica/config.js';
 import { Replica } from '../../kv/core/replica/replica.js';
@@ -40,6 +40,12 @@ export const GROUP_NAME = 'simulated';
 
 type Core = Replica<KvOperation, Uint8Array>;
 
+/** A batch, and the request that it answers. */
+export interface Exchange {
+  readonly request: PullRequest;
+  readonly batch: PullBatch<KvOperation>;
+}
+
 export interface SimMachineParts {
   readonly stateMachine: StateMachine<KvOperation, Uint8Array>;
   readonly id: ReplicaId;
@@ -55,7 +61,7 @@ export interface SimMachineParts {
   readonly expiries: ExpiryCheck | null;
   readonly limits: SimLimits;
   /** Called when the replica has taken a batch of `sender`. With `more`, its pull continues. */
-  readonly onBatch: (machine: SimMachine, sender: ReplicaId, batch: PullBatch<KvOperation>, more: boolean) => void;
+  readonly onBatch: (machine: SimMachine, sender: ReplicaId, exchange: Exchange, more: boolean) => void;
   readonly checksum: (bytes: Uint8Array) => number;
   readonly witness: WitnessParts;
   /** The falsified batches, each with a description. */
@@ -462,7 +468,7 @@ export class SimMachine {
       const outcome = integrate.call(replica, peer, request, batch, ...times);
       if (outcome.kind !== 'integrated') return outcome;
       if (batch.more) this.#availabilityCheck.integrated(replica, batch, outcome.fresh);
-      this.#parts.onBatch(this, peer, batch, outcome.more);
+      this.#parts.onBatch(this, peer, { request, batch }, outcome.more);
       return outcome;
     };
   }

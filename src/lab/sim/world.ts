@@ -299,9 +299,10 @@ export class World {
       trust: trustOf(id, restrictedIn(this.#plan)),
       expiries: this.#expiries,
       limits: limitsOf(this.#plan),
-      onBatch: (machine, sender, batch, more) => {
+      onBatch: (machine, sender, exchange, more) => {
+        const { batch } = exchange;
         // A replica that ends a pull early has declined the batch.
-        if (more || !batch.more) this.progress?.took(machine, sender, batch);
+        if (more || !batch.more) this.progress?.took(machine, sender, exchange);
         if (batch.more) this.#onUnfinished(sender);
       },
       checksum: this.#ports.checksum,

@@ -1,11 +1,9 @@
-import type { PullBatch } from '../../../kv/core/messages/messages.js';
 import type { AcceptStamp } from '../../../kv/core/model/write.js';
-import type { KvOperation } from '../../../kv/machine/kv.js';
+import type { Exchange } from '../sim-machine.js';
 import type { StoryWrite } from './showing.js';
 
 /** A batch that a replica has taken, and the run of its process. */
-export interface Arrival {
-  readonly batch: PullBatch<KvOperation>;
+export interface Arrival extends Exchange {
   readonly run: number;
 }
 
@@ -44,6 +42,8 @@ export class Arrivals {
     else if (this.#wasCut && this.isUnfinished && batch.resumed) this.#count('resumed-logs');
     if (batch.store !== null || batch.writes.length > 0) this.quietMs = this.quietInRunMs = 0;
 
+    // The pages may have had writes that the sender does not claim. Only background repair passes those on.
+    if (this.#isSupersededBy(arrival)) this.hidden = this.hidden.filter(({ stamp }) => batch.seen.includes(stamp));
     this.isInSnapshot = batch.store !== null || (this.isInSnapshot && batch.more);
     for (const write of (batch.store?.entries ?? batch.writes).map(find))
       if (write !== undefined) this.hidden.push(write);
@@ -51,11 +51,27 @@ export class Arrivals {
     this.#wasCut = false;
   }
 
-  /** Takes over the hidden writes of another peer's snapshot, if the batch is the page after that peer's last. */
-  continueFrom(other: Arrivals, { store }: PullBatch<KvOperation>): void {
-    if (other === this || store?.after == null || store.after !== other.#last?.batch.store?.upTo) return;
+  /** Takes over the hidden writes of another peer's snapshot, if the batch continues it. Notices then name this peer. */
+  continueFrom(other: Arrivals, exchange: Exchange): void {
+    if (other === this || !other.#isContinuedBy(exchange)) return;
     this.#count('snapshots-resumed-with-another-peer');
     this.hidden.push(...other.hidden.splice(0));
+  }
+
+  /** True if the same sender completes a pull without the rest of its snapshot. The replica then drops the pages. */
+  #isSupersededBy({ request, batch }: Exchange): boolean {
+    const last = this.#last?.batch;
+    if (!this.#awaitsPages || batch.more || last?.store == null) return false;
+    return batch.from === last.from && request.seen.dominates(last.store.vector);
+  }
+
+  /** True for the page after this peer's last one, and for writes that resume the log after its snapshot. */
+  #isContinuedBy({ request, batch }: Exchange): boolean {
+    const { store, resumed, writes } = batch;
+    if (store !== null) return store.after !== null && store.after === this.#last?.batch.store?.upTo;
+    if (!this.isInSnapshot || this.#awaitsPages || !resumed || writes.length === 0) return false;
+    const received = request.staged === undefined ? undefined : request.resume?.received;
+    return this.hidden.length > 0 && this.hidden.every(({ stamp }) => received?.includes(stamp) === true);
   }
 
   /** Notes that the link, or one of its ends, is down. */

@@ -1,13 +1,12 @@
 import { type Origin, replicaIdOf } from '../../../base/ids.js';
 import { DEFAULT_HORIZON_MS } from '../../../base/limits.js';
 import type { Status } from '../../../kv/core/messages/admin.js';
-import type { PullBatch } from '../../../kv/core/messages/messages.js';
 import type { AcceptStamp } from '../../../kv/core/model/write.js';
 import type { KvOperation } from '../../../kv/machine/kv.js';
 import type { Plan } from '../plan.js';
 import type { ReplicaNetwork } from '../replica-calls.js';
 import { restrictedIn } from '../restrictions.js';
-import type { SimMachine } from '../sim-machine.js';
+import type { Exchange, SimMachine } from '../sim-machine.js';
 import { Arrivals } from './arrivals.js';
 import { NoticeCheck } from './notices.js';
 import { ReferenceLink, type StorySizes } from './reference-link.js';
@@ -111,10 +110,10 @@ export class ProgressCheck {
   }
 
   /** Notes a batch that a replica has taken. */
-  took(machine: SimMachine, peer: string, batch: PullBatch<KvOperation>): void {
+  took(machine: SimMachine, peer: string, exchange: Exchange): void {
     const site = this.#sites.get(machine.id);
     if (site?.disk === machine.data.disk && this.#now <= this.#parts.plan.durationMs)
-      site.taken.push({ peer, batch, run: machine.runs });
+      site.taken.push({ peer, ...exchange, run: machine.runs });
   }
 
   /** Checks, after the replicas have converged, that none waits for the writes of a gap. */
@@ -268,7 +267,7 @@ export class ProgressCheck {
       const inbound = site.from.get(peer);
       if (inbound === undefined) continue;
       const isDurable = arrival.run === site.machine.runs;
-      for (const other of site.from.values()) inbound.arrivals.continueFrom(other.arrivals, arrival.batch);
+      for (const other of site.from.values()) inbound.arrivals.continueFrom(other.arrivals, arrival);
       inbound.arrivals.took(arrival, (stamp) => (isDurable ? this.#byStamp.get(nameOf(stamp)) : undefined));
       if (arrival.batch.store !== null) inbound.reference.allowSnapshot(this.#sizesAt(inbound.sender));
       if ((arrival.batch.store?.entries ?? arrival.batch.writes).length === 0) continue;

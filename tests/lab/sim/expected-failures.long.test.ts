@@ -59,35 +59,10 @@ test('a device is not told that its put has lost beyond the horizon', () => {
   expect(violatedByScript('put-beyond-horizon')).toEqual(['device-conflicts']);
 });
 
-// A restricted sender has installed a snapshot that the receiver lacks, so its backlog has no earlier milestone. It becomes
-// readable in one step.
-test.each([129270129, 134270138])('seed %i shows the backlog of a restricted replica late', async (seed) => {
-  expect(await violatedBy(`--seed ${seed} --progress`)).toEqual(['write-is-not-readable-in-time']);
-});
-
-// A replica that restarts every six minutes has three writes of a retired sender. It has a notice for them, and shows them
-// after less than three horizons.
-test('seed 129270151 shows the last writes of a retired replica late', async () => {
-  expect(await violatedBy('--seed 129270151 --progress')).toEqual(['write-stays-hidden-beyond-the-horizon']);
-});
-
 // A replica is under five minutes old when a third one joins and shows that it lacks data. It counts as new, and waits.
 test('seed 129270417 begins a first sync in a young cluster', async () => {
   const checks = ['whole-replica-refuses-its-own-users', 'whole-replica-says-it-is-behind'];
   expect(await violatedBy('--seed 129270417 --progress')).toEqual(checks);
-});
-
-// Writes have reached a replica and are hidden, and no notice names their sender. One cause is that it discards a peer's
-// page while another peer's snapshot is arriving, and the check counts that page as stored. These runs end in agreement.
-const UNNAMED = [88410059, 88410125, 134270182, 134270431, 134270471, 134270511];
-test.each(UNNAMED)('seed %i has no notice for the sender of hidden writes', async (seed) => {
-  expect(await violatedBy(`--seed ${seed} --progress`)).toEqual(['a-stuck-transfer-has-no-notice']);
-});
-
-// The link from a sender behind NAT carries only small messages for five minutes, and the receiver restarts meanwhile. It
-// reports no stall. The sync resumes when the link does.
-test('seed 134270604 has no notice for a stalled upload', async () => {
-  expect(await violatedBy('--seed 134270604 --progress')).toEqual(['a-stalled-sync-has-no-notice']);
 });
 
 // With `--small-limits --clients 8 --hours 0.2`, the run does not end within 30 minutes, so this test counts its work instead.

@@ -1,4 +1,4 @@
-import { compareIds, quarantineIdOf, type ReplicaId } from '../../base/ids.js';
+import { baseIdOf, compareIds, quarantineIdOf, type ReplicaId } from '../../base/ids.js';
 import type { ChangeName, GuaranteeName, Reading } from './history.js';
 
 /** A client that reads and writes in one session. */
@@ -169,6 +169,11 @@ export function covers(claims: Claims, { origin, time, copies }: Position): bool
 /** True for an origin `ID~0`, to which the replica `ID` moves its writes after its disk was copied. */
 export function isSetApart({ replica }: Origin): boolean {
   return replica === quarantineIdOf(replica as ReplicaId);
+}
+
+/** The ID of the replica that accepts the writes of an origin, also of one that is set apart or a branch. */
+export function machineOf({ replica }: Origin): string {
+  return baseIdOf(replica as ReplicaId);
 }
 
 export function nameOrigin({ replica, incarnation }: Pick<Origin, 'replica' | 'incarnation'>): string {

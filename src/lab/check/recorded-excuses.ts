@@ -7,6 +7,7 @@ import { carriedByMerge } from './merge.js';
 import {
   type Claims,
   covers,
+  machineOf,
   type Operation,
   type Origin,
   type ReadStep,
@@ -110,7 +111,7 @@ export class RecordedExcuses implements Excuses {
     const ofFork = this.#ofForked(needed, seen);
     if (!this.#recording.incidents.isMoved(needed)) return ofFork;
     // The replica that moved the write still serves its former stamp. Any other can only mistake a copy's write for it.
-    const isMover = read?.replica == null || read.replica === needed.origin.replica.split('~')[0];
+    const isMover = read?.replica == null || read.replica === machineOf(needed.origin);
     return isMover || seen === null || covers(seen, needed) || ofFork !== null ? 'copied-replica' : null;
   }
 

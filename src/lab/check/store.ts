@@ -17,9 +17,6 @@ export function checkStore(recording: Recording, findings: Findings): void {
     const shown = new Map(state.store.map((stamped) => [stamped.key, stamped]));
     const values = new Map(state.store.map(({ key }, at) => [key, state.values[at]]));
     for (const [key, writes] of byKey(state)) {
-      // A pruned write is never visible, and a write that yields to it need not be either. `checkOracle` covers such
-      // keys.
-      if (writes.some((write) => state.names.has(write))) continue;
       if (writes.some(({ change }) => change !== null)) {
         findings.looked('store');
         checkFold(state, key, writes, values.get(key) ?? null, recording, findings);

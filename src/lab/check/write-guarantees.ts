@@ -6,6 +6,7 @@ import {
   type Client,
   covers,
   isSetApart,
+  machineOf,
   type Operation,
   type StampedWrite,
   type WriteOrder,
@@ -68,10 +69,7 @@ function checkGuarantee(
           findings.looked(check);
           if (covers(state.seen, needed)) break;
           // The write spreads from the replica that accepted it, which must be the one with the gap.
-          const excuse = excuses.ofUncovered(needed, null, {
-            replica: write.origin.replica.split('~')[0] ?? null,
-            end: state.at,
-          });
+          const excuse = excuses.ofUncovered(needed, null, { replica: machineOf(write.origin), end: state.at });
           findings.judge(check, excuse, () => {
             const knew = `its session had ${guarantee === 'monotonic-writes' ? 'written' : 'read'} ${describeWrite(needed)}`;
             return `${describeState(state)} claims ${describeWrite(write)}, and not what ${knew}`;
@@ -94,50 +92,66 @@ function collect(
   needs: Map<number, Map<number, Need[]>>,
 ): void {
   const { order } = stamps;
-  let last: StampedWrite | null = null;
-  const known = new Map<number, StampedWrite>();
-  /** The last need that was recorded, by the origin of the write and the origin of what it needs. */
-  const noted = new Map<number, Map<number, Need>>();
-  const follow = (stamped: StampedWrite): void => {
-    if (last === null || order(last, stamped) < 0) last = stamped;
-  };
-  const learn = (stamped: StampedWrite): void => {
-    follow(stamped);
-    const there = known.get(stamped.origin.index);
-    if (there === undefined || there.time < stamped.time) known.set(stamped.origin.index, stamped);
-  };
+  const knowledge = new Knowledge(order);
   /** An operation of the batch in progress. The parts of a batch do not follow each other. */
   let parts: Operation | null = null;
   const learnt: StampedWrite[] = [];
   for (const step of client.steps) {
     const isSame = step.kind === 'write' && parts !== null && areOneBatch(parts, step.operation);
-    if (!isSame) for (const stamped of learnt.splice(0)) learn(stamped);
+    if (!isSame) for (const stamped of learnt.splice(0)) knowledge.learn(stamped);
     parts = step.kind === 'write' ? step.operation : null;
     if (step.kind === 'read') {
       if (guarantee !== 'writes-follow-reads') continue;
       const shown = shownBy(step, removals);
       const removal = removals.get(step);
       if (shown !== null) learnt.push(shown);
-      else if (removal !== undefined) follow(removal.earliest);
+      else if (removal !== undefined) knowledge.follow(removal.earliest);
       learnt.push(...step.basis);
       continue;
     }
-    if (step.isFirst) {
-      checkAcceptance(step, known, guarantee, excuses, findings);
-      for (const write of firstPlaces(step.operation)) {
-        if (last !== null) compare(step, write, last, guarantee, order, findings);
-        const before = noted.get(write.origin.index) ?? new Map<number, Need>();
-        noted.set(write.origin.index, before);
-        for (const [index, needed] of known) {
-          const there = before.get(index);
-          if (there?.needed === needed && there.time <= write.time) continue;
-          const need = { time: write.time, write, needed };
-          before.set(index, need);
-          note(needs, need);
-        }
-      }
+    if (step.isFirst) checkAcceptance(step, knowledge.known, guarantee, excuses, findings);
+    for (const write of step.isFirst ? firstPlaces(step.operation) : []) {
+      if (knowledge.last !== null) compare(step, write, knowledge.last, guarantee, order, findings);
+      for (const need of knowledge.newNeedsOf(write)) note(needs, need);
     }
     if (guarantee === 'monotonic-writes' && step.accepted !== null) learnt.push(step.accepted);
+  }
+}
+
+/** The writes that a session's next write must follow. */
+class Knowledge {
+  last: StampedWrite | null = null;
+  /** The last write of each origin that a replica must hold too. */
+  readonly known = new Map<number, StampedWrite>();
+  readonly #order: WriteOrder;
+  /** The last need that was recorded, by the origin of the write and the origin of what it needs. */
+  readonly #noted = new Map<number, Map<number, Need>>();
+
+  constructor(order: WriteOrder) {
+    this.#order = order;
+  }
+
+  follow(stamped: StampedWrite): void {
+    if (this.last === null || this.#order(this.last, stamped) < 0) this.last = stamped;
+  }
+
+  learn(stamped: StampedWrite): void {
+    this.follow(stamped);
+    const there = this.known.get(stamped.origin.index);
+    if (there === undefined || there.time < stamped.time) this.known.set(stamped.origin.index, stamped);
+  }
+
+  /** Yields the needs of a write that no earlier write of its origin had. */
+  *newNeedsOf(write: StampedWrite): Generator<Need> {
+    const before = this.#noted.get(write.origin.index) ?? new Map<number, Need>();
+    this.#noted.set(write.origin.index, before);
+    for (const [index, needed] of this.known) {
+      const there = before.get(index);
+      if (there?.needed === needed && there.time <= write.time) continue;
+      const need = { time: write.time, write, needed };
+      before.set(index, need);
+      yield need;
+    }
   }
 }
 

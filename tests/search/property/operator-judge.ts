@@ -269,10 +269,9 @@ export class Judge {
     if ([...write.copies, ...later].some((it) => it.isDoubtful) || write.copies.some((it) => it.isForgotten))
       return false;
     if (this.#cluster.world.horizonMs === null) return true;
-    // The bug `conflict-at-some-replicas`: the winner has left the logs, because its client has replaced it, or because
-    // it is the retry of an earlier write. The next write names the winner, so the base seems to have seen the loser.
-    const isPruned = later.some((it) => it.write !== winner.write && it.write.client === winner.write.client);
-    return !isPruned && later[0].write === winner.write;
+    // The bug `conflict-at-some-replicas`: the winner has left the logs, because its client has replaced it. The next
+    // write names the winner, so the base seems to have seen the loser.
+    return !later.some((it) => it.write !== winner.write && it.write.client === winner.write.client);
   }
 
   /** True if the write was overwritten knowingly, whichever of the later copies its replica showed. */

@@ -12,6 +12,8 @@ import { libraryOf } from './releases/released.js';
 const RATE = 50_000;
 /** Only shows that data moves: a busy machine is slower than the limit. paused-links.test.ts has the exact rate. */
 const LEAST_RATE = 2_000;
+/** Received bytes may run ahead by a second and a batch, which counts within a measurement of four. */
+const MOST_RATE = 1.5 * RATE;
 const BIN = 'dist/src/bin/main.cjs';
 
 /** A shop with a neighbour on its own network, and an office. The neighbour is not linked with the office. */
@@ -68,7 +70,7 @@ describe.concurrent('a throttle at the shop', () => {
     const [sender, receiver] = direction === 'sentBytes' ? [shop, office] : [office, shop];
     await fill(sender, count, bytes);
     const rate = await rateAt(shop, direction);
-    expect(rate).toBeLessThan(1.3 * RATE);
+    expect(rate).toBeLessThan(MOST_RATE);
     expect(rate).toBeGreaterThan(LEAST_RATE);
     expect(await linkOf(shop, 'office')).toMatchObject({
       lastError: null,
@@ -87,7 +89,7 @@ describe.concurrent('a throttle at the shop', () => {
     const { office, shop } = await openShop(context, { throttle: { office: { bytesPerSecond: RATE } } });
     await (direction === 'sentBytes' ? shop : office).session().attachments('photo/').put('1', randomBytes(3_000_000));
     const rate = await rateAt(shop, direction);
-    expect(rate).toBeLessThan(1.4 * RATE);
+    expect(rate).toBeLessThan(MOST_RATE);
     expect(rate).toBeGreaterThan(LEAST_RATE);
   });
 
@@ -96,7 +98,7 @@ describe.concurrent('a throttle at the shop', () => {
     await office.throttle('shop', { bytesPerSecond: RATE });
     await putPhoto(shop);
     const rate = await rateAt(office, 'receivedBytes', 'shop');
-    expect(rate).toBeLessThan(1.4 * RATE);
+    expect(rate).toBeLessThan(MOST_RATE);
     expect(rate).toBeGreaterThan(LEAST_RATE);
 
     await office.throttle('shop', { bytesPerSecond: null });
@@ -122,7 +124,7 @@ describe.concurrent('a throttle at the shop', () => {
     await shop.throttle('office', { bytesPerSecond: RATE });
     await putPhoto(shop);
     const rate = await rateAt(shop, 'sentBytes');
-    expect(rate).toBeLessThan(1.4 * RATE);
+    expect(rate).toBeLessThan(MOST_RATE);
     expect(rate).toBeGreaterThan(LEAST_RATE);
 
     // The office is in the middle of a turn. The till and the backup call from the same host.

@@ -17,7 +17,17 @@ import type { WorldOptions } from '../../../src/lab/explore/world.js';
 /** Made from other fields when it is asked for. */
 const DERIVED = new Set(['#view', '#inView', '#newest', '#viewName', '#madeFromSeen', '#madeFromRetired']);
 /** What the storage holds is compared through its port. */
-const NOT_OF_THE_CORE = new Set(['#storage', 'storage', '#machine', 'machine', '#order', 'order', 'rules', 'terms']);
+const NOT_OF_THE_CORE = new Set([
+  '#storage',
+  'storage',
+  '#loaded',
+  '#machine',
+  'machine',
+  '#order',
+  'order',
+  'rules',
+  'terms',
+]);
 const UNUSED = new Set([
   // Read only to correct a hybrid clock. The search uses logical clocks.
   '#compactedElsewhere',

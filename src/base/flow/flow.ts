@@ -22,6 +22,7 @@ const SAMPLES_MIN = 3;
 const BURSTS = { share: 0.4, samples: 16, delayMsMax: 500 };
 /** The target grows by this multiple of the jitter, up to a limit. A busy machine or a radio link delays pieces without a queue. */
 const JITTER = { factor: 6, msMax: 70, samples: 16 };
+const FEW_PIECES = 3;
 /** A further piece is sent once this part of it fits into the window. */
 const FITTING_PART = 0.8;
 /** The part of a round trip over which the pieces of a window are sent. */
@@ -64,6 +65,8 @@ export class Flow {
   /** The pieces in flight, each with the value of `#delivered` when it was sent. */
   readonly #flight = new Map<Piece, number>();
   #delivered = 0;
+  /** Its value when a piece was last sent with nothing in flight. */
+  #deliveredAtPause = 0;
   /** The arrivals of the last round trip. */
   #samples: Sample[] = [];
   /** The ratio of the pieces' real size to the requested one. */
@@ -124,8 +127,7 @@ export class Flow {
     if (size > 1 && bytes * this.#fill > this.#window) return Number.POSITIVE_INFINITY;
     // A burst would fill the queue, and TLS would deliver its pieces only together. So they are spread out.
     // After a pause no arrivals hold them back, so a window that fills the link needs its whole round trip.
-    const [oldest] = this.#flight.values();
-    const spread = oldest === this.#delivered && !this.#isGrowing ? 1 : SPREAD;
+    const spread = this.#deliveredAtPause === this.#delivered && !this.#isGrowing ? 1 : SPREAD;
     const gapMs = Math.min((this.#last.bytes * this.#fill) / this.#window, 1 / 2) * spread * this.roundTripMs;
     const leftMs = Math.min(this.#last.sentAt - now, 0) + gapMs;
     return leftMs < GAP_MS_MIN ? 0 : Math.ceil(leftMs);
@@ -138,6 +140,7 @@ export class Flow {
       this.#isProbing = false;
       this.#base.beginPeriod(now);
     }
+    if (this.#flight.size === 0) this.#deliveredAtPause = this.#delivered;
     this.#flight.set(piece, this.#delivered);
     this.#last = piece;
     return piece;
@@ -168,7 +171,10 @@ export class Flow {
     this.#samples.splice(0, this.#samples.length - this.#options.piecesMax);
     this.#samples.push({ at: now, tookMs, flight, bytes, askedBytes: piece.bytes });
     // The first pieces after a pause have the link to themselves, and do not show what it can carry.
-    this.#adjust(now, 2 * flight < this.#window && tookMs < this.#base.ms + this.#targetMs + PIECE_MS);
+    const isInFirstWindow = before === this.#deliveredAtPause && flight + 2 * bytes < this.#window;
+    const ownMs = Math.max(PIECE_MS, isInFirstWindow ? (2 * bytes * this.#base.ms) / this.#window : 0);
+    const isUnqueued = tookMs < this.#base.ms + this.#targetMs + ownMs;
+    this.#adjust(now, isUnqueued && (isInFirstWindow || 2 * flight < this.#window));
     this.#isProbing ||= this.#base.isDue(now);
   }
 
@@ -249,8 +255,9 @@ export class Flow {
     const isBursty = this.#bunched > BURSTS.share;
     // After a collapse of the rate, the quick samples are those from before it.
     const isLate = this.roundTripMs > 2 * quickestMs + BURSTS.delayMsMax;
-    // A piece takes longer than the probe by its greater size, also without a queue.
-    const ownMs = Math.max(spareBytes - pieceBytesMin, 0) / rate;
+    // A piece takes longer than the probe, also without a queue. But where the round trip holds few pieces, a further one
+    // would double the queue, so only its greater size counts.
+    const ownMs = Math.max(spareBytes - (wayBytes < FEW_PIECES * spareBytes ? pieceBytesMin : 0), 0) / rate;
     const isIdle = !isLate && (isBursty || addedMs < ownMs + this.#targetMs / 4);
 
     if (!isIdle) [this.#gain, this.#gainedAt] = [Math.min(GAIN_MIN, 1 + (2 * TARGET_MS) / this.#base.ms), now];

@@ -44,6 +44,17 @@ describe('a flow', () => {
     expect(bytes / (now - 41_000) / bytesPerMs).toBeCloseTo(1, 1);
   });
 
+  test('keeps its window through the first round trip after a pause', () => {
+    const [bytesPerMs, roundTripMs] = [250, 4_000];
+    const [flow] = transfer(steady(bytesPerMs, roundTripMs), OPTIONS, 150_000).flows;
+    const pieces: Piece[] = [];
+    for (let now = 160_000; now < 160_000 + roundTripMs; now += flow.waitMs(now)) pieces.push(flow.sent(now));
+    for (const piece of pieces) {
+      flow.arrived(piece, piece.sentAt + roundTripMs + piece.bytes / bytesPerMs, true);
+      expect(flow.windowBytes).toBeGreaterThan(0.9 * bytesPerMs * roundTripMs);
+    }
+  });
+
   test('keeps its limits, and never waits with nothing in flight, whatever the link and the clock do', () => {
     const events = fc.record({
       kind: fc.constantFrom('send', 'send', 'send', 'arrive', 'arrive', 'short', 'drop', 'break'),

@@ -98,6 +98,8 @@ export const SILENCE_MS_MAX = 30_000;
 export const QUIET_SILENCE_MS_MAX = 120_000;
 /** How many reports in a row a replica omits if they say nothing new. Proxies close a connection after an idle minute. */
 export const OMITTED_REPORTS_MAX = 4;
+/** The same between the pages on a distant link, where each report idles the link for a round trip. */
+export const COSTLY_OMITTED_REPORTS_MAX = 12;
 /** How often a worker checks, on behalf of a quiet replica, whether its site has changed. */
 export const QUIET_REVIEW_MS = 10_000;
 /** While a worker refuses a replica, the pause between attempts is this part of the time so far, up to the maximum. */

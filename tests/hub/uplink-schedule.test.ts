@@ -57,3 +57,15 @@ test('an idle site reports within the minute after which a proxy closes its conn
     expect(reports).toEqual([0, everyMs, 2 * everyMs]);
   }
 });
+
+test('an upload on a distant link omits reports for as long as it has announced, and only while it lasts', async () => {
+  const { clock, schedule } = newSchedule(0);
+  const isDueAt = (ms, isUploading) => {
+    clock.now = ms;
+    return schedule.takeRefresh(() => true, isUploading);
+  };
+  schedule.refreshing(true);
+  expect([schedule.quietMs, isDueAt(129_000, true), isDueAt(130_000, true)]).toEqual([120_000, false, true]);
+  schedule.refreshing(true);
+  expect(isDueAt(180_000, false)).toBe(true);
+});

@@ -1,6 +1,12 @@
 import { backoffMs } from '../../base/retry/backoff.js';
 import type { Cancel } from '../../base/time.js';
-import { OMITTED_REPORTS_MAX, type Pace, REFUSED_FRACTION, REFUSED_RETRY_MS_MAX } from '../limits.js';
+import {
+  COSTLY_OMITTED_REPORTS_MAX,
+  OMITTED_REPORTS_MAX,
+  type Pace,
+  REFUSED_FRACTION,
+  REFUSED_RETRY_MS_MAX,
+} from '../limits.js';
 
 const FIRST_RETRY_MS = 100;
 /** How often a refused replica checks whether it has new credentials. */
@@ -27,6 +33,8 @@ export class UplinkSchedule {
   #askedAt = 0;
   /** The number of regular refreshes that were omitted since the last one. */
   #omitted = 0;
+  /** The most that the last one allowed. */
+  #announced = OMITTED_REPORTS_MAX;
   /** The sum of the pauses since the worker began to refuse the replica. */
   #refusedMs = 0;
   /** The monotonic time of the last page that held a whole backlog; null if the last backlog needed several. */
@@ -45,24 +53,28 @@ export class UplinkSchedule {
     this.#pace = pace;
   }
 
-  /** True if a turn must begin with a refresh. `isNeedless` says whether a regular one would tell nothing new. */
-  takeRefresh(isNeedless: () => boolean): boolean {
+  /**
+   * True if a turn must begin with a refresh. `isNeedless` says whether a regular one would tell nothing new, and
+   * `isCostly` that it would hold up a transfer.
+   */
+  takeRefresh(isNeedless: () => boolean, isCostly = false): boolean {
     const now = this.#system.steady();
     if (now >= this.#askedAt) return true;
     if (now < this.#regularAt) return false;
-    if (this.#omitted >= OMITTED_REPORTS_MAX || !isNeedless()) return true;
+    if (this.#omitted >= (isCostly ? this.#announced : OMITTED_REPORTS_MAX) || !isNeedless()) return true;
     this.#omitted += 1;
     this.#regularAt += this.#pace.reportMs;
-    return this.takeRefresh(isNeedless);
+    return this.takeRefresh(isNeedless, isCostly);
   }
 
   /** For how long refreshes may be omitted. */
   get quietMs(): number {
-    return OMITTED_REPORTS_MAX * this.#pace.reportMs;
+    return this.#announced * this.#pace.reportMs;
   }
 
   /** Records that a refresh begins, and schedules the next regular one. */
-  refreshing(): void {
+  refreshing(isCostly = false): void {
+    this.#announced = isCostly ? COSTLY_OMITTED_REPORTS_MAX : OMITTED_REPORTS_MAX;
     this.#regularAt = this.#system.steady() + this.#pace.reportMs;
     this.#askedAt = Number.POSITIVE_INFINITY;
     this.#omitted = 0;

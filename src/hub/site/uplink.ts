@@ -71,8 +71,8 @@ export class Uplink {
   readonly #reporter: Reporter;
   #phase: UplinkPhase = { kind: 'connecting', view: null };
   #contactAt: number | null = null;
-  /** True if pages were waiting after the last turn. */
-  #hasMore = false;
+  /** True if the last turn left changes to send. */
+  #isUploading = false;
 
   /** Connects in the background. */
   constructor(parts: UplinkParts) {
@@ -156,8 +156,8 @@ export class Uplink {
     const schedule = this.#schedule;
     while (!this.#isClosed) {
       try {
-        this.#hasMore = await this.#turn();
-        await (this.#hasMore ? schedule.yield() : schedule.idle());
+        const hasMore = await this.#turn();
+        await (hasMore ? schedule.yield() : schedule.idle());
         if (this.#errors.isEmpty) schedule.resetBackoff();
       } catch {
         // `#errors` has recorded the error. After any doubt, only the hub knows the position.
@@ -172,13 +172,14 @@ export class Uplink {
   async #turn(): Promise<boolean> {
     const schedule = this.#schedule;
     schedule.beginTurn();
-    if (schedule.takeRefresh(() => this.#isRefreshNeedless()))
+    if (schedule.takeRefresh(() => this.#isRefreshNeedless(), this.#isRefreshCostly))
       await this.#errors.attempt('link', () => this.#refresh());
     const outcomes = [
       await this.#step('recover', (view) => this.#recover(view)),
       await this.#step('feed', (view) => this.#applyFeeds(view)),
       await this.#step('send', (view) => this.#send(view)),
     ];
+    this.#isUploading = outcomes.at(-1) === true;
     const failure = outcomes.find((outcome) => outcome instanceof BaristaError);
     if (outcomes.includes(true)) {
       if (failure === undefined) schedule.progressed();
@@ -210,11 +211,14 @@ export class Uplink {
   /** True if the hub knows all that a report would say. While the replica lacks writes, it watches its peers' reports. */
   #isRefreshNeedless(): boolean {
     const { view } = this.#phase;
+    const isCalm = this.#parts.link.isQuiet === true && this.#errors.isEmpty && !this.#lag.isLacking;
+    return isCalm && view !== null && this.#reporter.isKnown(view, this.#isRefreshCostly);
+  }
+
+  /** True between the pages of an upload on a distant link, which a report would leave idle for a round trip. */
+  get #isRefreshCostly(): boolean {
     const { link, pace } = this.#parts;
-    const isCalm = link.isQuiet === true && this.#errors.isEmpty && !this.#lag.isLacking;
-    // A report between two pages leaves the link idle for a round trip.
-    const isCostly = this.#hasMore && (link.roundTripMs ?? 0) > REPORT_COST_MAX * pace.reportMs;
-    return isCalm && view !== null && this.#reporter.isKnown(view, isCostly);
+    return this.#isUploading && (link.roundTripMs ?? 0) > REPORT_COST_MAX * pace.reportMs;
   }
 
   /** Reports to the hub, and learns its position and the feeds. */
@@ -222,7 +226,7 @@ export class Uplink {
     const { link, system } = this.#parts;
     const { core } = this.#store;
     const former = this.#phase.view;
-    this.#schedule.refreshing();
+    this.#schedule.refreshing(this.#isRefreshCostly);
     const own = former && this.#reporter.whole(former);
     const report = own && link.isQuiet === true ? { ...own, quietMs: this.#schedule.quietMs } : own;
     const wantsPeers = this.#lag.isLacking;

@@ -223,6 +223,7 @@ class CallReader {
   readonly #replier: Replier = {
     principal: ANYBODY,
     overload: null,
+    peer: { id: undefined, called: () => undefined },
     reply: (_form, _call, outcome) => {
       this.#replies++;
       if (outcome.ok) return;

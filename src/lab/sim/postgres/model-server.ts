@@ -293,6 +293,8 @@ export class ModelServer implements Server {
     if (this.#data.isDamaged || this.#machine.hasBadSetting) return false;
     Object.assign(this.#data, { hasLeftRecovery: role === 'primary', wasStartedByHand: false });
     this.#data.recover();
+    // As in `LocalServer`, each start closes the direct port.
+    this.isAdmitting = false;
     this.#running = {
       role,
       config,

@@ -40,6 +40,10 @@ test('a member that crashes while it announces a new database does not create a 
   expect(playFailovers(8998).violation).toBeNull();
 });
 
+test('a primary that restarts in place admits no client before it has skipped transaction IDs', () => {
+  expect(playFailovers(136280063).violation).toBeNull();
+});
+
 test('a new primary waits for the lease of the former one', () => {
   expect(playFailovers(264).violation).toBeNull();
 });

@@ -49,9 +49,9 @@ describe('the package', () => {
     const files = importedFrom(join(ROOT, 'dist/src/client/library.js'));
     expect([...files].filter((file) => /lmdb|\/(?:storage|driver|server)\//.test(file))).toEqual([]);
     expect(files.size).toBeGreaterThan(20);
-    // Only the backup of an SQL database loads SQLite, which writes the file.
+    // Only the backup of an SQL database loads SQLite, which writes the file. The others reach proxies and `wss://` addresses.
     const packages = [...files].filter((file) => !file.startsWith(ROOT) && !file.startsWith('node:'));
-    expect(packages).toEqual(['@photostructure/sqlite']);
+    expect(packages.sort()).toEqual(['@photostructure/sqlite', 'proxy-from-env', 'ws']);
   });
 
   test('works in an empty project, from JavaScript and from strict TypeScript', { timeout: TIMEOUT_MS }, async () => {

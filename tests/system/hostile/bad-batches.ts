@@ -86,7 +86,8 @@ export const REPLIES: readonly BadBatch[] = [
   sending('an exception to no call', 'ERR_OVERLOADED', () =>
     reply(exception('ERR_OVERLOADED: no', 7), 0, MessageType.exception, ''),
   ),
-  { name: 'nothing', code: 'ERR_TIMEOUT', answer: () => undefined },
+  // A peer that is silent on one connection answers on a second, so the first counts as dead.
+  { name: 'nothing', code: 'ERR_CONN', answer: () => undefined },
   { name: 'nothing, and it hangs up', code: 'ERR_CONN', answer: (_peer, { socket }) => void socket.end() },
   { name: 'nothing, and it resets', code: 'ERR_CONN', answer: (_peer, { socket }) => void socket.resetAndDestroy() },
   {
@@ -96,7 +97,7 @@ export const REPLIES: readonly BadBatch[] = [
   },
   {
     name: 'half of a batch, and no more',
-    code: 'ERR_TIMEOUT',
+    code: 'ERR_CONN',
     answer: (peer, { socket, sequenceId }) => void socket.write(replyFrame(batch(peer), sequenceId).subarray(0, 60)),
   },
   {

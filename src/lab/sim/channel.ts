@@ -201,7 +201,10 @@ export class Channel<Service> {
       recorder.event(this.#network.numberOf(name) + 1, this.#from.number, this.#detailOf(outcome));
       caller.run(() => settle(outcome));
     });
-    if (!isSent) this.#breakLater();
+    if (isSent) return;
+    // TCP delivers nothing behind a segment that never passes, so no report of an upload extends the wait for this reply.
+    if (this.#inbound.isTooNarrowFor(bytes)) line.isSilent = true;
+    this.#breakLater();
   }
 
   #breakLater(): void {

@@ -181,7 +181,7 @@ export class Network<Service, Connection> {
     const { recorder } = this;
     recorder.messages += 1;
     if (wire.isCut) return this.#lose('cut');
-    if (wire.isNarrowed && bytes > wire.narrowed.bytes) return this.#lose('narrow');
+    if (wire.isTooNarrowFor(bytes)) return this.#lose('narrow');
     recorder.bytes += bytes;
     if (this.#happens(this.conditions.loss)) return this.#lose('loss');
     if (wire.pace === null) {

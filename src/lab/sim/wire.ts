@@ -56,6 +56,10 @@ export class Wire {
     return this.#scheduler.now < this.narrowed.until;
   }
 
+  isTooNarrowFor(bytes: number): boolean {
+    return this.isNarrowed && bytes > this.narrowed.bytes;
+  }
+
   /** Delays all arrivals for a while, and then delivers them in a burst. */
   clog(forMs: number): void {
     this.cloggedUntil = Math.max(this.cloggedUntil, this.#scheduler.now + forMs);

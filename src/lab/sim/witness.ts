@@ -79,7 +79,7 @@ export class Witness {
     this.#forks = 0;
     this.#recordForks(replica);
     const bases = new BaseWitness(recorder, replica, storage);
-    const { accept, integrate, serve, compact, leave } = replica;
+    const { accept, integrate, install, serve, compact, leave } = replica;
     replica.accept = (request, now) => {
       const before = replica.seen();
       const reply = accept.call(replica, request, now);
@@ -93,6 +93,11 @@ export class Witness {
       this.#hasChanged = true;
       this.#recordForks(replica);
       return outcome;
+    };
+    replica.install = (now) => {
+      const more = install.call(replica, now);
+      this.#recordAbandoned(replica);
+      return more;
     };
     replica.serve = (...step) => {
       const reply = serve.apply(replica, step);

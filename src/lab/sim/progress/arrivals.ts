@@ -56,6 +56,7 @@ export class Arrivals {
     if (other === this || !other.#isContinuedBy(exchange)) return;
     this.#count('snapshots-resumed-with-another-peer');
     this.hidden.push(...other.hidden.splice(0));
+    this.isInSnapshot = true;
   }
 
   /** True if the same sender completes a pull without the rest of its snapshot. The replica then drops the pages. */

@@ -243,6 +243,8 @@ export class ProgressCheck {
     const isWaiting = [...site.from.values()].some(
       (other) => other !== inbound && other.arrivals.isInSnapshot && other.arrivals.quietMs < OTHER_SNAPSHOT_MS,
     );
+    // A snapshot that waits for its turn is not stuck, and needs a moment to resume.
+    if (isWaiting && arrivals.isInSnapshot) inbound.noticeCheckedAt = this.#now;
     if (!wasUp || there.isNarrowed || back.isNarrowed || !this.#isDemanding) reference.down(LOOK_MS);
     else if (!isWaiting || arrivals.isInSnapshot) {
       const delayMs = (there.pace?.delayMs ?? 0) + (back.pace?.delayMs ?? 0);

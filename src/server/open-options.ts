@@ -323,6 +323,8 @@ export function peerIdOf(id: string): ReplicaId {
 }
 
 export function addressOf(what: string, text: string, portMin: number): Address {
+  if (typeof text !== 'string')
+    throw new BaristaError('ERR_OPTION', `${what} must be a string, as host:port; got ${kindName(text)}`);
   // Only an address to listen on may have port 0.
   const address = portMin === 0 ? parseAddress(text) : parseRemoteAddress(text);
   if (address === null) throw new BaristaError('ERR_OPTION', `${what} is ${JSON.stringify(text)}, not host:port`);

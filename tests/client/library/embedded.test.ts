@@ -179,6 +179,8 @@ describe('a replica with peers', () => {
 
   test('must listen', async () => {
     expect(await errorOf(openReplica({ id: 'till', peers: ['127.0.0.1:7070'] }))).toMatchObject({ code: 'ERR_OPTION' });
+    const peers = [{ host: '127.0.0.1', port: 7070 }];
+    expect(await errorOf(openReplica({ id: 'till', listen: 0, peers }))).toMatchObject({ code: 'ERR_OPTION' });
   });
 });
 

@@ -56,7 +56,7 @@ export class DataDirectory {
   readonly #statusFile: string;
   readonly #swapFile: string;
   #dataStatus: DataStatus | null = null;
-  #setAside: { readonly paths: readonly string[]; readonly until: number } = { paths: [], until: 0 };
+  #setAside: { readonly paths: readonly string[]; until: number } = { paths: [], until: 0 };
 
   constructor(workspace: Workspace, custody: Custody, log: Log) {
     this.#workspace = workspace;
@@ -110,6 +110,7 @@ export class DataDirectory {
     await this.#workspace.sync();
     renameSync(staged, path);
     syncDirectory(folder);
+    this.#setAside.until = 0;
     this.#log.warn({ path }, `the WAL with commits that the new primary does not have was copied to ${path}`);
   }
 
@@ -173,6 +174,7 @@ export class DataDirectory {
     }
     rmSync(this.#swapFile);
     syncDirectory(folder);
+    this.#setAside.until = 0;
   }
 
   #move(names: readonly string[], from: string, to: string): void {

@@ -11,13 +11,14 @@ const bytesOf = ({ blobId, offset, size }) => blobs.get(blobId).subarray(offset,
 class WebSocket {
   listeners = {};
   constructor(url) {
-    this.id = start('connect', [url], (event) => this.listeners[event.type]?.(event));
+    // A binary message is an ArrayBuffer, as by default in React Native.
+    this.id = start('connect', [url], ({ type, data }) => this.listeners[type]?.({ type, data: data?.buffer ?? data }));
   }
   addEventListener(type, listener) {
     this.listeners[type] = listener;
   }
-  send(text) {
-    void call('send', this.id, text);
+  send(message) {
+    void call('send', this.id, message);
   }
   close() {
     void call('disconnect', this.id);

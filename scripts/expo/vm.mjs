@@ -47,11 +47,13 @@ function operationsOf(reply) {
     connect(url) {
       if (!isOnline) return reply(this.id, { type: 'error' });
       const socket = new WebSocket(url);
+      socket.binaryType = 'arraybuffer';
       sockets.set(this.id, socket);
+      const eventOf = ({ type, data }) => ({ type, data: data instanceof ArrayBuffer ? new Uint8Array(data) : data });
       for (const type of ['open', 'message', 'close', 'error'])
-        socket.addEventListener(type, ({ data }) => sockets.has(this.id) && reply(this.id, { type, data }));
+        socket.addEventListener(type, (event) => sockets.has(this.id) && reply(this.id, eventOf(event)));
     },
-    send: (id, text) => sockets.get(id)?.send(text),
+    send: (id, message) => sockets.get(id)?.send(message),
     disconnect: (id) => {
       const socket = sockets.get(id);
       sockets.delete(id);

@@ -107,7 +107,7 @@ export default defineConfig(({ mode }) => ({
     include: FILES.filter((path) => runs(mode, path)),
     server: { deps: { external: [/\/dist\/(?:src|master)\//] } },
     globalSetup: ['tests/support/missing-tools.ts', 'tests/support/fresh-program.ts', 'tests/support/no-orphans.ts'],
-    setupFiles: ['tests/support/same-cases.ts', 'tests/support/equal-bytes.ts'],
+    setupFiles: ['tests/support/same-cases.ts', 'tests/support/equal-bytes.ts', 'tests/support/no-command.ts'],
     // The short run has hundreds of files, so it prints only failures and totals.
     ...(mode === 'short' && { reporters: ['minimal'] }),
     provide: { certificates },

@@ -39,6 +39,11 @@ test.each([
   expect(playRecovery(seed)).toBeNull();
 });
 
+// Six disks are lost, so the cabin's own increment is stranded too. It is reported, and arrives with the acceptance.
+test('in history 237099527, an own write waits for the acceptance', () => {
+  expect(playRecovery(237099527)).toMatch(/^before any acceptance, ship lacks write 0 of cabin/);
+});
+
 test.each([466, 573, 1022, 1079, 416323528])(
   'replicas converge in history %i, in which one discards writes that others have accepted',
   (seed) => {

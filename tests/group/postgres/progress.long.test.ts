@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { execa } from 'execa';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { hasTool } from '../../support/tools.js';
 import { mountSmallDisk } from '../../system/chaos/disks.js';
 import { MISSING } from './installed.js';
@@ -232,10 +232,10 @@ describe.skipIf(MISSING !== null)('the WAL of an import', { timeout: 600_000 }, 
     const [members, primary] = await shop(['a']);
     const slots = async () => (await members.query(primary, 'select slot_name from pg_replication_slots')).flat();
     await expect.poll(slots, SOON).toEqual(['barista_wal']);
-    await members.query(
-      primary,
-      "select pg_drop_replication_slot('barista_wal'); select pg_create_physical_replication_slot('s' || n) from generate_series(1, 10) n",
-    );
+    const takeAll = `select pg_drop_replication_slot(slot_name) from pg_replication_slots;
+      select pg_create_physical_replication_slot('s' || n) from generate_series(1, 10) n`;
+    // It fails if the member creates its slot again between the two statements.
+    await vi.waitFor(() => members.query(primary, takeAll), SOON);
     await expect.poll(() => members.notices(), SOON).toMatch(/raise max_replication_slots/);
     await members.query(primary, 'select pg_drop_replication_slot(slot_name) from pg_replication_slots');
     await expect.poll(slots, SOON).toEqual(['barista_wal']);

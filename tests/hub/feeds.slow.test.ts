@@ -7,6 +7,7 @@ import { Downloads } from '../../src/hub/site/downloads.js';
 import { FeedFollower } from '../../src/hub/site/feed-follower.js';
 import { FeedUpdate } from '../../src/hub/site/feed-update.js';
 import { LocalStore } from '../../src/hub/site/local-store.js';
+import { numbersOf, reachedOf } from '../../src/hub/site/reached.js';
 import { feedPage } from '../../src/hub/worker/feed-pages.js';
 import { MISSING } from '../group/postgres/installed.js';
 import { Chain, untilHas } from './chain.js';
@@ -253,6 +254,54 @@ describe.skipIf(MISSING !== null)('the feeds of a site', () => {
     await untilHas(again, { tea: '2.00', 'stock/tea': '7', milk: '1' });
     await start('peer', { peers: [again], hub: null });
     await untilHas(again, { tea: '2.00', 'stock/tea': '7', milk: '1', open: 'yes' });
+  });
+
+  test('a price that has changed back holds against the earlier change, which a peer brings after a recovery', async () => {
+    const chain = await newChain();
+    await chain.add('shop', { prefixes: ['stock/'] });
+    const start = (id, options) => chain.replica('shop', id, { dataDir: join(chain.folder, id), ...options });
+    const lost = await start('lost');
+    const left = await start('left', { peers: [lost], hub: null });
+    const peer = await start('peer', { peers: [lost], hub: null });
+    await chain.send('all', { tea: '2.00' });
+    await untilHas(left, { tea: '2.00' });
+    await left.stop();
+    await chain.send('all', { tea: '2.50' });
+    await untilHas(peer, { tea: '2.50' });
+    await peer.session.put('open', 'yes');
+    await untilHas(lost, { tea: '2.50', open: 'yes' });
+    await peer.stop();
+    await chain.send('all', { tea: '2.00' });
+    await untilHas(lost, { tea: '2.00', open: 'yes' });
+    await lost.session.put('stock/tea', '7');
+    await chain.untilHubHas('shop', { 'stock/tea': '7' });
+    await lost.stop();
+    await chain.send('all', { milk: '1' });
+    const recovered = await start('left');
+    await untilHas(recovered, { tea: '2.00', 'stock/tea': '7', milk: '1' });
+    // Without the hub, nothing corrects the price again.
+    await recovered.stop();
+    const again = await start('left', { hub: null });
+    await start('peer', { peers: [again], hub: null });
+    await untilHas(again, { tea: '2.00', 'stock/tea': '7', milk: '1', open: 'yes' });
+  });
+
+  test('the numbers that two replicas have reached apart are both kept', async () => {
+    const chain = await newChain();
+    const start = (id, options) =>
+      chain.replica('shop', id, { dataDir: join(chain.folder, id), hub: null, ...options });
+    const [a, b] = [await start('a'), await start('b')];
+    for (const [replica, tea] of [
+      [a, '2.00'],
+      [b, '2.50'],
+    ]) {
+      await chain.send('all', { tea });
+      await (await beginUpdate(chain, replica, ['all'])).finish();
+    }
+    await b.stop();
+    await start('b', { peers: [a] });
+    const numbers = () => numbersOf(reachedOf(new LocalStore(a.driver, 'reader', Date.now)), 'all');
+    await expect.poll(numbers, { timeout: 20_000 }).toHaveLength(2);
   });
 
   test('a site that sends only some prefixes gets its prices again after it was emptied', async () => {

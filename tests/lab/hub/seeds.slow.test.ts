@@ -8,8 +8,8 @@ const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 const SEEDS = searchLength('BARISTA_HUB_SEEDS', 60, 160);
 /** Seeds that have found a bug, or that find a planted one. */
 const KEPT = [
-  3, 18, 34, 41, 249, 365, 367, 1278, 1446, 2009, 2947, 4850, 106217716, 458451698, 562712166, 562714685, 731005085,
-  731007605, 842007377, 853000663,
+  3, 18, 34, 41, 148, 249, 365, 367, 780, 1278, 1446, 2009, 2947, 4850, 106217716, 458451698, 562712166, 562714685,
+  731005085, 731007605, 842007377, 853000663,
 ];
 
 const PORTS = { checksum: (bytes) => crc32(bytes), drain: () => new Promise((resolve) => process.nextTick(resolve)) };

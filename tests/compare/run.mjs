@@ -40,6 +40,7 @@ for (const [group, found] of wantedFirst) {
   );
   console.log(`  ${difference.aspect} at ${difference.node}, after ${describeStory([difference.step])}`);
   console.log(`    ${against}: ${canonical(difference.before)}\n    ${other}: ${canonical(difference.now)}`);
+  if (!isWanted) console.log(`  seeds: ${[...found.seeds].join(' ')}`);
 }
 console.log(`\n${other} against ${against}, seeds ${firstSeed} to ${firstSeed + stories - 1}:`);
 console.log(`${stories - failing.size} passed, ${failing.size} failed`);

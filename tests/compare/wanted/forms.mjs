@@ -56,6 +56,41 @@ export const FORMS = [
     diverges: true,
   },
   {
+    after: '0.7.0',
+    changelog: 'It returns whole, or stays removed with a problem.',
+    matches: (difference) => {
+      const { aspect, before, now } = difference;
+      if (aspect !== 'values' || typeof before !== 'object' || typeof now !== 'object') return false;
+      const hasGrown = (key) => deletesOf(difference, key).length > 0 && isPartOf(before[key], now[key]);
+      return changedKeys(before, now).every(hasGrown);
+    },
+    diverges: true,
+  },
+  {
+    // A repeated field is a write now, so it can win, lose, or show that a neighbouring patch has lost nothing.
+    after: '0.7.0',
+    changelog: 'Lists of conflicts can be longer.',
+    matches: (difference) => {
+      const { aspect, before, now } = difference;
+      if (aspect !== 'conflicts' || !Array.isArray(before) || !Array.isArray(now)) return false;
+      const patches = patchesOf(difference);
+      const hasRepeated = ({ key }) => patches.some((it) => it.key === key && it.repeated.length > 0);
+      const isListed = ({ key, kind, value }) =>
+        now.some((it) => it.key === key && it.kind === kind && isPartOf(value, it.value));
+      const isWithdrawn = ({ key, value }) =>
+        patches.some(
+          ({ at, node, patch }) =>
+            isPartOf(value, patch) && deletesOf(difference, key).some((it) => it.node === node && it.at > at),
+        );
+      const [was, is] = [without(before, now), without(now, before)];
+      return (
+        [...was, ...is].every(hasRepeated) &&
+        was.every((it) => it.fields?.length === 0 || isListed(it) || isWithdrawn(it))
+      );
+    },
+    diverges: true,
+  },
+  {
     after: '0.6.0',
     changelog: '`fields` could name others too',
     matches: ({ aspect, before, now }) => {
@@ -135,8 +170,20 @@ function patchesOf({ moments: { now } }) {
     const repeated = Object.keys(fields).filter((it) => fields[it] === (shown[it] ?? null));
     const isWhole = Object.keys(shown).every((it) => Object.keys(fields).some((named) => overlap(it, named)));
     const adds = Object.keys(fields).some((it) => !(it in shown));
-    return { key, repeated, isWhole, adds, isDevice: DEVICES.includes(node), creates: options?.create !== false };
+    const [isDevice, creates] = [DEVICES.includes(node), options?.create !== false];
+    return { at, node, key, patch, repeated, isWhole, adds, isDevice, creates };
   });
+}
+
+function deletesOf({ moments: { now } }, key) {
+  return now.flatMap(({ step: [verb, node, name] }, at) =>
+    verb === 'delete' && key === `record/${name}` ? { at, node } : [],
+  );
+}
+
+/** True if a record or patch has every field of `part`, with the same value. */
+function isPartOf(part, whole) {
+  return without(Object.entries(fieldsOf(part)), Object.entries(fieldsOf(whole))).length === 0;
 }
 
 function repeatedFields(difference, isCounted) {

@@ -114,8 +114,9 @@ export const SYNC = [
   {
     after: '0.7.0',
     changelog: 'A first sync no longer ends with a pull from a restricted neighbour, with the horizon',
+    // The notice of the first sync covers the writes that are shown without a claim.
     matches: (difference) =>
-      beginsWait(difference) &&
+      (beginsWait(difference) || (hasOnly(difference, 'before', 'unclaimed') && isCatchingUp(difference))) &&
       difference.moments.before.some((moment) => noticesAt([moment], 'shop').includes('catching-up')),
     diverges: true,
   },

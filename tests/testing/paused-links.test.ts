@@ -81,6 +81,20 @@ test.each([9_000, 100_000])('the peer goes on fetching an attachment once a paus
   expect(cluster.now - resumedAt).toBeLessThan(5_000);
 });
 
+test.each([1_000, 1_700, 2_400])('a pause %i ms into a fetch leaves the attachment to another peer', async (ms) => {
+  const { cluster, office, shop } = await openShop();
+  const till = await cluster.openReplica({ id: 'till', peers: ['office', 'shop'] });
+  await cluster.converge();
+  await shop.throttle('office', { bytesPerSecond: 20_000 });
+  const photo = randomBytes(400_000);
+  await office.session().attachments('photo/').put('1', photo);
+  await cluster.advance(ms);
+  await shop.throttle('office', { paused: true });
+  await cluster.converge();
+  await Promise.all([office.close(), till.close()]);
+  expect(photo.equals(await (await shop.session().attachments('photo/').get('1')).bytes())).toBe(true);
+});
+
 test('writes that only a paused link could carry have a notice that says so', async () => {
   const { cluster, shop } = await openShop();
   await shop.throttle('office', { paused: true });

@@ -272,14 +272,14 @@ export class Replicator {
     if (this.#wanted.delete(claim)) this.#wanted.set(claim, wanted);
   }
 
-  /** Returns false if the peer does not have the content. */
+  /** Returns false if the peer does not have the content, or the link is paused. */
   async #fetchFrom({ inbound: { connection, pace }, contact }: Peer, name: Name, until: number): Promise<boolean> {
     const { store, timers, origin } = this.#parts;
     let offset = Math.min(await store.received(name), name.size);
     for (let isFirst = true; !store.has(name) && (isFirst || this.#now < until); isFirst = false) {
       const { limit } = contact;
       await untilPaid(limit, timers, () => this.#isClosed);
-      if (contact.isPaused) break;
+      if (contact.isPaused) return false;
       const bytes = await pace.run(async (paced) => {
         const bytesMax = Math.min(paced, limit?.bytesIn(LIMITED_PIECE_MS) ?? paced);
         const request = { name, offset, bytesMax, replicates: true, from: origin() };

@@ -68,6 +68,7 @@ describe.skipIf(MISSING !== null)("a site's link", () => {
     await till.session.put('after', '2');
     await until('the write has arrived', async () => (await chain.content('shop')).after === '2', WAIT);
     await until('the worker has dropped the old connection', () => chain.worker.connections === 1, WAIT);
-    expect(nat.connections).toBe(2);
+    // The silent connection, the probe that finds the path open, and the replacement.
+    expect(nat.connections).toBe(3);
   });
 });

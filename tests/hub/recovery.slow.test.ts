@@ -1,7 +1,7 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { openDevice } from '../../src/device/node/library.js';
 import { forgetReplica, retryRows } from '../../src/hub/admin.js';
 import { isBehind } from '../../src/hub/status.js';
@@ -170,6 +170,46 @@ describe.skipIf(MISSING !== null)('a site whose replicas diverge from its hub', 
     await chain.untilHubHas('shop', { sale: 'tea', sold: '111' });
     await chain.untilCaughtUp('shop');
     expect([await back.content(), await chain.content('shop')]).toEqual(Array(2).fill({ sale: 'tea', sold: '111' }));
+  });
+
+  test('a sale that reaches the hub during a recovery holds, although its till and the hub then go back', async () => {
+    const chain = await newChain();
+    const { start, a, b } = await splitShop(chain);
+    await Promise.all([a.stop(), b.stop()]);
+    const [dataDir, snapshot] = [join(chain.folder, 'a'), join(chain.folder, 'snapshot')];
+    const link = await chain.link();
+    const till = await chain.replica('shop', 'a', { dataDir, hub: link.hub });
+    await till.session.put('first', 'tea');
+    await chain.untilSent(till);
+    link.cut();
+    cpSync(dataDir, snapshot, { recursive: true });
+    const restoreHub = await chain.backUp();
+    vi.spyOn(chain.engine, 'states').mockImplementationOnce(async (...page) => {
+      link.isDown = false;
+      await till.session.put('second', 'milk');
+      await chain.untilSent(till);
+      await till.stop();
+      // The other till gets no newer view, from which it would recover again.
+      vi.spyOn(chain.engine, 'report').mockRejectedValue(new Error('down'));
+      return chain.engine.states(...page);
+    });
+    const recovering = await start('b');
+    const sales = { table: 'free', sold: '1', first: 'tea', second: 'milk' };
+    await untilHas(recovering, sales);
+    await recovering.stop();
+    vi.restoreAllMocks();
+    await restoreHub();
+    revert(snapshot, dataDir);
+    const reverted = await start('a');
+    await reverted.session.put('third', 'jam');
+    await chain.untilSent(reverted);
+    await reverted.stop();
+    const offline = await chain.replica('shop', 'a', { dataDir, hub: null });
+    const peer = await chain.replica('shop', 'b', { dataDir: join(chain.folder, 'b'), hub: null, peers: [offline] });
+    for (const replica of [offline, peer]) await untilHas(replica, { ...sales, third: 'jam' });
+    await offline.stop();
+    await start('a', [peer]);
+    await chain.untilHubHas('shop', { ...sales, third: 'jam' });
   });
 
   test.each(['before', 'after'])('a reverted till that sells %s it reaches the hub loses nothing', async (when) => {

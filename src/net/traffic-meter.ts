@@ -9,6 +9,8 @@ const SEGMENT_BYTES = 1_448;
 const HEADER_BYTES = 52;
 /** The packets that open and close a connection, in each direction. */
 const CONNECTION_BYTES = 3 * HEADER_BYTES;
+/** A pause closes a connection that has more bytes left to send, or that needs more milliseconds for them at the limit. */
+const LEFT_AT_PAUSE = { bytes: 16_384, ms: 1_000 };
 
 /** A TCP handle of Node.js, or the handle of a TLS socket, which wraps one. */
 interface Handle {
@@ -36,7 +38,12 @@ export class TrafficMeter {
     // What has arrived before does not count against it.
     for (const count of this.#open.values()) count();
     this.#limit = limit;
-    for (const socket of this.#open.keys()) this.#applyLimit(socket);
+    const leftMax = Math.min(LEFT_AT_PAUSE.bytes, limit.bytesIn(LEFT_AT_PAUSE.ms));
+    for (const socket of this.#open.keys()) {
+      // A write is never split, so a large one would occupy the paused link for minutes.
+      if (limit.throttle.paused && socket.writableLength > leftMax) socket.destroy();
+      else this.#applyLimit(socket);
+    }
   }
 
   get traffic(): Traffic {

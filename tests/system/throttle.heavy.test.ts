@@ -159,6 +159,22 @@ describe.concurrent('a throttle at the shop', () => {
     await until('the value has arrived', async () => (await countAt(office)) === 1);
   });
 
+  test.for([{}, BEHIND_NAT])('stops a large upload at a pause, and repeats it later: %j', async (options, context) => {
+    const { office, shop } = await openShop(context, options);
+    await shop.throttle('office', { bytesPerSecond: 10_000 });
+    const sent = async () => (await linkOf(shop, 'office')).traffic.sentBytes;
+    const before = await sent();
+    await fill(shop, 1, 800_000);
+    await until('the upload runs', async () => (await sent()) > before + 15_000);
+    await shop.throttle('office', { paused: true });
+    expect(await rateAt(shop, 'sentBytes')).toBeLessThan(LEAST_RATE);
+    const link = context.expect.poll(() => linkOf(office, 'shop'), { timeout: 20_000 });
+    await link.toMatchObject({ pausedByPeer: true });
+
+    await shop.throttle('office', { bytesPerSecond: null, paused: false });
+    await until('the value has arrived', async () => (await countAt(office)) === 1, { timeoutMs: 20_000 });
+  });
+
   test('does not make a shop behind NAT unreachable while its first upload is one large value', async (context) => {
     const office = await openReplica({ id: 'office', listen: 0 });
     context.onTestFinished(() => office.close());

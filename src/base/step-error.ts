@@ -51,6 +51,13 @@ const OF_ADMISSION: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'ERR_RETIRED',
 ]);
 
+/** What to try if a link between replicas fails with this code. The catalogue's advice on permissions is for users. */
+export function linkAdviceOf(code: ErrorCode): string {
+  if (code === 'ERR_DENIED')
+    return 'Check the certificates, and the permissions that barista limit has given the replicas.';
+  return code === 'ERR_TLS' ? STEP_ADVICE.tls : adviceOf(code);
+}
+
 /** A failed step as a status shows it. */
 export interface StepFailure {
   readonly step: Step;
@@ -61,7 +68,8 @@ export interface StepFailure {
 export function stepFailureOf(error: BaristaError): StepFailure {
   const seen = StepError.stepOf(error);
   const step = seen ?? (OF_ADMISSION.has(error.code) ? 'admission' : 'transfer');
-  const advice = seen !== null && error.advice === adviceOf(error.code) ? STEP_ADVICE[step] : error.advice;
+  const usual = seen === null ? linkAdviceOf(error.code) : STEP_ADVICE[step];
+  const advice = error.advice === adviceOf(error.code) ? usual : error.advice;
   return { step, text: `${error.message.replace(/\.$/, '')}. ${advice}` };
 }
 

@@ -109,6 +109,13 @@ describe('a proxy', () => {
     },
   );
 
+  test('that refuses a command is named in its advice', async () => {
+    const port = await listening(createServer((socket) => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n')));
+    const words = [CLI, 'put', 'k', 'v', '--at', 'depot.test:443', '--proxy', `127.0.0.1:${port}`, '--timeout', '2s'];
+    const { stderr } = await execa(process.execPath, words, { reject: false });
+    expect(stderr).toContain('Check the address of the proxy');
+  });
+
   test('that the option names ignores NO_PROXY', async () => {
     for (const name of ['no_proxy', 'NO_PROXY']) vi.stubEnv(name, 'depot.test');
     expect(await HttpProxy.of('http://p:3128').isExempt({ host: 'depot.test', port: 443 })).toBe(false);

@@ -2,6 +2,7 @@ import { DialError } from '../../base/dial-error.js';
 import { type BaristaError, type ErrorCode, isUnsent } from '../../base/errors.js';
 import { quoted } from '../../base/printable.js';
 import { mayBeAccepted } from '../../base/retry/failures.js';
+import { STEP_ADVICE, StepError } from '../../base/step-error.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 
 /*
@@ -138,12 +139,17 @@ function unknownOutcomeAdvice(task: ClientTask, at: ClientRequest['at'], error: 
     const check = `The write may still have been applied: check with \`barista ${task.kind} get ${quoted(task.path ?? '')}\`.`;
     return `\`barista group status\` shows which members are unavailable.${change ? ` ${check}` : ''}`;
   }
-  const first =
-    error.code === 'ERR_STORAGE'
-      ? "Free space on the replica's disk, or repair it."
-      : 'Check that a replica is running there.';
+  const first = remedyOf(error);
   if (IDEMPOTENT.includes(task.kind)) return `${first} Then run the command again; it is idempotent.`;
   if (!WRITES.includes(task.kind)) return `${first} To wait longer, use --timeout.`;
   const check = task.key !== undefined ? `\`barista history ${quoted(task.key)}\`` : '`barista log`';
   return `${first} The write may still have been applied: check with ${check} before you retry, because a retry is a new write.`;
+}
+
+function remedyOf(error: BaristaError): string {
+  if (error.code === 'ERR_STORAGE') return "Free space on the replica's disk, or repair it.";
+  const step = StepError.stepOf(error);
+  return step === 'lookup' || step === 'proxy' || step === 'tls'
+    ? STEP_ADVICE[step]
+    : 'Check that a replica is running there.';
 }

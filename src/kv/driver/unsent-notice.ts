@@ -1,7 +1,7 @@
-import { adviceOf, type BaristaError, type ErrorCode } from '../../base/errors.js';
+import type { BaristaError, ErrorCode } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
 import { isUnreachable } from '../../base/retry/failures.js';
-import { describeStepFailure, StepError, stepFailureOf } from '../../base/step-error.js';
+import { describeStepFailure, linkAdviceOf, StepError, stepFailureOf } from '../../base/step-error.js';
 import { VersionVector } from '../core/model/version-vector.js';
 import type { UnsentCount } from '../core/replica/unsent-writes.js';
 import type { KvOperation } from '../machine/kv.js';
@@ -151,5 +151,5 @@ function failureReason({ peer, lastError }: Failing): string {
   if (isUnreachable(lastError)) {
     return `replica ${peer} is unreachable. They are kept, and replicate automatically when it returns`;
   }
-  return `the exchange with replica ${peer} fails with ${lastError}. ${adviceOf(lastError)}`;
+  return `the exchange with replica ${peer} fails with ${lastError}. ${linkAdviceOf(lastError)}`;
 }

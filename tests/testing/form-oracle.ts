@@ -99,7 +99,9 @@ function expectedValue({ scripts, edits }, { order, isBlank, hasBackend, isCutOf
   if (order[0] === 0) return hasPut(1) ? { ...BLANK, ...edits[1] } : { ...BLANK, ...edits[0], ...edits[1] };
   const isOverruled =
     hasPut(0) && (isBlank || hasPut(1) || Object.entries(edits[1]).some(([field, it]) => it !== BLANK[field]));
-  return { ...BLANK, ...(isOverruled ? {} : edits[0]), ...edits[1] };
+  if (isOverruled) return { ...BLANK, ...edits[1] };
+  // A confirmation changes nothing, so a put that arrives later undoes it. That must be listed.
+  return hasPut(0) ? { ...BLANK, ...edits[0] } : { ...BLANK, ...edits[0], ...edits[1] };
 }
 
 /** Plays stories with a build of the library, and returns each difference from the expected outcome. */

@@ -2,7 +2,7 @@ import { json } from 'barista';
 import { createCluster } from 'barista/testing';
 import { expect, test } from 'vitest';
 import { openTill } from '../../../examples/tickets/tickets.js';
-import { searchLength } from '../../support/length.js';
+import { onlyLong, searchLength } from '../../support/length.js';
 import { below, disturb, seedsOf } from './disturb.js';
 
 const IDS = ['door', 'bar', 'kiosk'];
@@ -64,6 +64,11 @@ async function play(seed) {
 test.each(seedsOf(searchLength('BARISTA_RECIPE_RUNS', 8, 1_000)))('no ticket is sold twice: seed %i', play);
 
 test('a till that is catching up shares nothing', () => play(1013782212));
+
+// A till that has lost its disk is cut off during its first sync. It has no quota, so the refusal loses no sale.
+onlyLong('a till that is catching up may refuse a call', () =>
+  expect(play(581880964)).rejects.toMatchObject({ code: 'ERR_BEHIND' }),
+);
 
 test('repeated and invalid calls change nothing', async () => {
   const cluster = createCluster();

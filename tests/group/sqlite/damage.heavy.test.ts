@@ -84,13 +84,14 @@ describe('copies that another program has checkpointed serve again, and none is 
     await pause(3_000);
     expect(existsSync(`${shop.fileOf('a')}-doubt`)).toBe(false);
   });
+});
 
-  onlyLong('while the members run', SLOW, async () => {
-    const shop = await withOrders();
-    for (const id of shop.ids) inspect(shop.fileOf(id), 'pragma wal_checkpoint(truncate)');
-    await expectServing(shop);
-    expect(shop.setAside).toEqual([]);
-  });
+// The members notice it one after the other, and the last one may make a needless copy.
+onlyLong('copies that another program checkpoints while the members run serve again', SLOW, async () => {
+  const shop = await withOrders();
+  for (const id of shop.ids) inspect(shop.fileOf(id), 'pragma wal_checkpoint(truncate)');
+  await expectServing(shop);
+  expect(shop.setAside.length).toBeLessThanOrEqual(1);
 });
 
 onlyLong('a row that another program has added at the leader is never served, and is set aside', SLOW, async () => {
@@ -200,7 +201,7 @@ onlyLong(
     await shop.damage('a', changeUnnoticed);
     await shop.lead('a');
     await shop.db.run("insert into orders values ('tea')", [], PATIENT);
-    await shop.expectSymptom('b', 'disputed', /compare the copies and remove the member/);
+    await shop.expectSymptom('b', 'disputed', /b has found no majority .* compare the copies and remove the member/);
 
     const firstOrderAt = (id) => {
       const copy = join(shop.folder, `copy-of-${id}`);

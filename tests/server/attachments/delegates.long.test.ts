@@ -17,6 +17,8 @@ test('a van behind NAT uploads a photo to one of three offices, and to another o
   const links = await Promise.all(offices.map(({ address }) => slowLink(address, { bytesPerMs: 100, delayMs: 30 })));
   const van = await open({ id: 'van', advertise: `127.0.0.1:${await freePort()}`, peers: links.map(addressOf) });
   await until('the van pushes to all', async () => (await van.status()).links.filter((it) => it.oneWay).length === 3);
+  // A push makes each office name its neighbours, so the van has a delegate from then on.
+  for (const key of ['a', 'b']) await (await van.session().put(key, '1')).replicated(4, { timeoutMs: 120_000 });
 
   const crossingsOf = async (key, receivers) => {
     const [photo, before] = [randomBytes(1_500_000), links.map(({ carried }) => carried.to)];

@@ -60,8 +60,8 @@ export interface SimMachineParts {
   /** Null if expiry is not checked. */
   readonly expiries: ExpiryCheck | null;
   readonly limits: SimLimits;
-  /** Called when the replica has taken a batch of `sender`. With `more`, its pull continues. */
-  readonly onBatch: (machine: SimMachine, sender: ReplicaId, exchange: Exchange, more: boolean) => void;
+  /** Called when the replica has received a valid batch of `sender`. */
+  readonly onBatch: (machine: SimMachine, sender: ReplicaId, exchange: Exchange, isDiscarded: boolean) => void;
   readonly checksum: (bytes: Uint8Array) => number;
   readonly witness: WitnessParts;
   /** The falsified batches, each with a description. */
@@ -465,10 +465,13 @@ export class SimMachine {
   #observeTransfers(replica: Core): void {
     const { integrate } = replica;
     replica.integrate = (peer, request, batch, ...times) => {
+      const { staged } = replica.status;
       const outcome = integrate.call(replica, peer, request, batch, ...times);
       if (outcome.kind !== 'integrated') return outcome;
       if (batch.more) this.#availabilityCheck.integrated(replica, batch, outcome.fresh);
-      this.#parts.onBatch(this, peer, { request, batch }, outcome.more);
+      // A replica declines a batch by ending the pull early. It also drops a page that continues none of its snapshots.
+      const isPageDropped = batch.store !== null && replica.status.staged === staged;
+      this.#parts.onBatch(this, peer, { request, batch }, (batch.more && !outcome.more) || isPageDropped);
       return outcome;
     };
   }

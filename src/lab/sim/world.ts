@@ -299,11 +299,9 @@ export class World {
       trust: trustOf(id, restrictedIn(this.#plan)),
       expiries: this.#expiries,
       limits: limitsOf(this.#plan),
-      onBatch: (machine, sender, exchange, more) => {
-        const { batch } = exchange;
-        // A replica that ends a pull early has declined the batch.
-        if (more || !batch.more) this.progress?.took(machine, sender, exchange);
-        if (batch.more) this.#onUnfinished(sender);
+      onBatch: (machine, sender, exchange, isDiscarded) => {
+        if (!isDiscarded) this.progress?.took(machine, sender, exchange);
+        if (exchange.batch.more) this.#onUnfinished(sender);
       },
       checksum: this.#ports.checksum,
       stateMachine: kvMachineWith(this.#ports.procedures),

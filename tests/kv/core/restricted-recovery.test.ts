@@ -26,6 +26,21 @@ describe.each([
   ['in its log', (shop) => shop.sync()],
   ['compacted', (shop) => shop.settle()],
 ])('with the writes of a restricted replica %s', (_where, pass) => {
+  test('those of its subordinate reach a replaced depot, which learns from it that it has one', () => {
+    const shop = new Shop(['depot ship', 'ship cabin']);
+    const [depot, cabin] = ['depot', 'cabin'].map((id) => shop.at(id));
+    shop.sync();
+    depot.limit('ship', 'ship/');
+    depot.limit('cabin', 'ship/cabin/');
+    shop.sync();
+    cabin.write({ 'ship/cabin/sum': increment(1) });
+    pass(shop);
+    depot.replace();
+    cabin.write({ 'ship/cabin/sum': increment(10) });
+    shop.settle();
+    expect(['depot', 'ship', 'cabin'].map((id) => shop.at(id).get('ship/cabin/sum'))).toEqual(['11', '11', '11']);
+  });
+
   test('those of a replaced depot stay there, are counted, and are accepted once', () => {
     const { shop, depot, till } = restricted();
     for (const key of ['a', 'b', 'c']) depot.write({ [key]: put('tea') });

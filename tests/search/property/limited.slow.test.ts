@@ -35,13 +35,9 @@ test('no write on a surviving disk is lost when disks are replaced, restored or 
 
 test.each([
   1089, 1130, 1426, 1532, 2150, 2355, 2676, 2818, 2930, 6390, 100049, 100146, 100347, 100450, 200866, 917625342,
+  237099527, 237099593,
 ])('no write is lost or stays apart in history %i of lost disks', (seed) => {
   expect(playRecovery(seed)).toBeNull();
-});
-
-// Six disks are lost, so the cabin's own increment is stranded too. It is reported, and arrives with the acceptance.
-test('in history 237099527, an own write waits for the acceptance', () => {
-  expect(playRecovery(237099527)).toMatch(/^before any acceptance, ship lacks write 0 of cabin/);
 });
 
 test.each([466, 573, 1022, 1079, 416323528])(

@@ -60,9 +60,16 @@ test('a device is not told that its put has lost beyond the horizon', () => {
 });
 
 // A replica is under five minutes old when a third one joins and shows that it lacks data. It counts as new, and waits.
-test('seed 129270417 begins a first sync in a young cluster', async () => {
+// In the last seed, a new replica has all writes before its first sync has ended.
+test.each([129270417, 134310035, 134310899, 134310527])('seed %i refuses users in a young cluster', async (seed) => {
   const checks = ['whole-replica-refuses-its-own-users', 'whole-replica-says-it-is-behind'];
-  expect(await violatedBy('--seed 129270417 --progress')).toEqual(checks);
+  expect(await violatedBy(`--seed ${seed} --progress`)).toEqual(checks);
+});
+
+// The sender is switched off regularly, and its link is often down. The cause is not known.
+test('seed 134310854 reports a stall although the sync moves', async () => {
+  const checks = ['an-absent-peer-counts-as-stalled', 'a-moving-sync-counts-as-stalled'];
+  expect(await violatedBy('--seed 134310854 --progress')).toEqual(checks);
 });
 
 // With `--small-limits --clients 8 --hours 0.2`, the run does not end within 30 minutes, so this test counts its work instead.

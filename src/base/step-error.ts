@@ -15,6 +15,11 @@ export const STEP_ADVICE: Readonly<Record<Step, string>> = {
     'Check the network and the load of the server. If only large messages fail, lower the MTU (docs/operate/networks.md).',
 };
 
+/** True if the step's advice suits any call. In the other steps it depends on the call, which may have taken effect. */
+export function hasOwnAdvice(step: Step | null): step is 'lookup' | 'proxy' | 'tls' {
+  return step === 'lookup' || step === 'proxy' || step === 'tls';
+}
+
 /** A failure that this side has seen on the network, as opposed to an error in a server's reply. */
 export class StepError extends BaristaError {
   readonly #step: Step;
@@ -25,9 +30,7 @@ export class StepError extends BaristaError {
     message: string,
     details: { readonly cause?: unknown; readonly advice?: string } = {},
   ) {
-    // After these steps the advice depends on the call, which may have taken effect.
-    const isUnsent = step === 'lookup' || step === 'proxy' || step === 'tls';
-    super(code as 'ERR_CONN', message, { ...(isUnsent && { advice: STEP_ADVICE[step] }), ...details });
+    super(code as 'ERR_CONN', message, { ...(hasOwnAdvice(step) && { advice: STEP_ADVICE[step] }), ...details });
     this.#step = step;
   }
 

@@ -2,7 +2,7 @@ import { DialError } from '../../base/dial-error.js';
 import { type BaristaError, type ErrorCode, isUnsent } from '../../base/errors.js';
 import { quoted } from '../../base/printable.js';
 import { mayBeAccepted } from '../../base/retry/failures.js';
-import { STEP_ADVICE, StepError } from '../../base/step-error.js';
+import { hasOwnAdvice, STEP_ADVICE, StepError } from '../../base/step-error.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 
 /*
@@ -149,7 +149,5 @@ function unknownOutcomeAdvice(task: ClientTask, at: ClientRequest['at'], error: 
 function remedyOf(error: BaristaError): string {
   if (error.code === 'ERR_STORAGE') return "Free space on the replica's disk, or repair it.";
   const step = StepError.stepOf(error);
-  return step === 'lookup' || step === 'proxy' || step === 'tls'
-    ? STEP_ADVICE[step]
-    : 'Check that a replica is running there.';
+  return hasOwnAdvice(step) ? STEP_ADVICE[step] : 'Check that a replica is running there.';
 }

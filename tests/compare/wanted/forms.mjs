@@ -1,4 +1,4 @@
-import { canonical } from '../canonical.mjs';
+import { canonical, fieldsOf } from '../canonical.mjs';
 import { FIRST_RECORD } from '../stories.mjs';
 
 const LISTS = ['conflicts', 'problems'];
@@ -31,7 +31,7 @@ export const FORMS = [
     changelog: 'A device types into a record that is refused',
     matches: ({ before, now }) => {
       if (!Array.isArray(before) || !Array.isArray(now) || without(now, before).length > 0) return false;
-      return without(before, now).every(({ rule, kind }) => rule === 'inapplicable' && kind === 'merge');
+      return without(before, now).every(isInapplicablePatch);
     },
     diverges: true,
   },
@@ -59,10 +59,13 @@ export const FORMS = [
     after: '0.7.0',
     changelog: 'It returns whole, or stays removed with a problem.',
     matches: (difference) => {
-      const { aspect, before, now } = difference;
+      const { aspect, node, before, now, moments } = difference;
       if (aspect !== 'values' || typeof before !== 'object' || typeof now !== 'object') return false;
-      const hasGrown = (key) => deletesOf(difference, key).length > 0 && isPartOf(before[key], now[key]);
-      return changedKeys(before, now).every(hasGrown);
+      const listed = (release) => moments[release].at(-1).nodes[node].conflicts ?? [];
+      const isRefused = (key) =>
+        without(listed('now'), listed('before')).some((it) => it.key === key && isInapplicablePatch(it));
+      const isWholeOrRefused = (key) => (key in now ? isPartOf(before[key], now[key]) : isRefused(key));
+      return changedKeys(before, now).every((key) => deletesOf(difference, key).length > 0 && isWholeOrRefused(key));
     },
     diverges: true,
   },
@@ -112,7 +115,7 @@ export const FORMS = [
       const { aspect, node, before, now, moments } = difference;
       if (aspect !== 'conflicts' || !Array.isArray(before) || !Array.isArray(now)) return false;
       const repeated = repeatedFields(difference, ({ isWhole }) => !isWhole);
-      const was = without(before, now).filter(({ rule, kind }) => rule !== 'inapplicable' || kind !== 'merge');
+      const was = without(before, now).filter((it) => !isInapplicablePatch(it));
       const isConfirmation = ({ key, fields = [] }) =>
         fields.length > 0 && fields.every((it) => repeated.includes(key + it));
       const hasWrite = ({ key, kind, value }) =>
@@ -127,6 +130,38 @@ export const FORMS = [
         fields.every((it) => fieldsOf(values[key])[it] !== fieldsOf(value)[it]);
       const is = without(now, before).filter((it) => hasWrite(it) || !isConfirmation(it));
       return is.length > 0 && is.length === was.length && is.every((it) => hasWrite(it) && isLost(it));
+    },
+    diverges: true,
+  },
+  {
+    // A patch that found no record has `fields` once the record exists: those in which the two differ.
+    after: '0.6.0',
+    changelog: "They write only a conflict's `fields`.",
+    matches: ({ aspect, node, before, now, moments }) => {
+      if (aspect !== 'conflicts' || !Array.isArray(before) || !Array.isArray(now)) return false;
+      const { values } = moments.now.at(-1).nodes[node];
+      const withFields = (it) => {
+        if (!isInapplicablePatch(it) || values[it.key] === undefined) return it;
+        const [named, shown] = [fieldsOf(it.value), fieldsOf(values[it.key])];
+        return { ...it, fields: Object.keys(named).filter((field) => named[field] !== (shown[field] ?? null)) };
+      };
+      const ordered = (it) => ({ ...it, fields: it.fields?.toSorted() });
+      return isSameList(before.map(withFields).map(ordered), now.map(ordered));
+    },
+    diverges: true,
+  },
+  {
+    after: '0.6.0',
+    changelog: 'The patches of one record that lose to one write',
+    matches: ({ aspect, before, now }) => {
+      if (aspect !== 'problems' || now.length >= before.length) return false;
+      const factsOf = (problems) =>
+        problems.flatMap(({ kind, fields = [], writes }) => [
+          ...fields.map((field) => writes[0].key + field),
+          ...writes.flatMap(({ key, value }) => Object.entries(fieldsOf(value, key)).map((it) => [kind, ...it])),
+        ]);
+      const arePatches = without(before, now).every(({ writes }) => writes.every(({ kind }) => kind === 'merge'));
+      return arePatches && isSameList(factsOf(before), factsOf(now));
     },
     diverges: true,
   },
@@ -153,12 +188,6 @@ export const FORMS = [
     diverges: true,
   },
 ];
-
-/** The fields of a record or patch, by JSON Pointer. */
-function fieldsOf(value, pointer = '') {
-  if (value?.constructor !== Object) return value === undefined ? {} : { [pointer]: value };
-  return Object.assign({}, ...Object.entries(value).map(([name, it]) => fieldsOf(it, `${pointer}/${name}`)));
-}
 
 /** The patches of a story so far. `repeated` are the fields that had the same value at their node, and `isWhole` is true if it had no others. */
 function patchesOf({ moments: { now } }) {
@@ -225,6 +254,15 @@ function changedKeys(before, now) {
 function without(items, others) {
   const left = others.map(canonical);
   return items.filter((it) => !left.includes(canonical(it)) || !left.splice(left.indexOf(canonical(it)), 1));
+}
+
+/** True if two lists have the same items, in any order. */
+function isSameList(a, b) {
+  return a.length === b.length && without(a, b).length === 0;
+}
+
+function isInapplicablePatch({ rule, kind }) {
+  return rule === 'inapplicable' && kind === 'merge';
 }
 
 function overlap(a, b) {

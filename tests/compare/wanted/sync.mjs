@@ -1,8 +1,10 @@
 /** The wanted differences in first syncs, sessions and notices. wanted.mjs describes an entry. */
 
 import { isDeepStrictEqual } from 'node:util';
+import { fieldsOf } from '../canonical.mjs';
 
 const FIRST_SYNC_WAIT_MS = 5 * 60_000;
+const HORIZON_MS = 30 * 86_400_000;
 const WRITES_AT_SHOP = /^(?:put|putIfAbsent|merge|delete|increment|highest|\w+Set|append|batch|checkAndPut|fill)$/;
 
 const stepsOf = ({ moments }) => moments.now.map(({ step }) => step);
@@ -84,12 +86,30 @@ function isNewShop(difference) {
   return uptimeMs < FIRST_SYNC_WAIT_MS || !hadData(difference);
 }
 
-/** True if the later release has only further keys, once the pages of a cut snapshot have waited for the horizon. */
+/** True if the pages of a cut snapshot have waited for the horizon, so that its notice ends and the sender's writes show. */
 function showsPagesAtHorizon(difference) {
   const { aspect, node, step, before, now, moments } = difference;
-  if (aspect !== 'values' || step[0] !== 'wait' || !isCut(difference) || typeof now !== 'object') return false;
-  const hasAll = Object.entries(before).every(([key, value]) => isDeepStrictEqual(now[key], value));
-  return hasAll && noticesAt(moments.now.slice(0, -1), serverOf(node)).includes('snapshot');
+  if (step[0] !== 'wait' || !isCut(difference)) return false;
+  if (!noticesAt(moments.now.slice(0, -1), serverOf(node)).includes('snapshot')) return false;
+  if (step[2] <= HORIZON_MS || typeof before !== 'object' || typeof now !== 'object') return false;
+  if (aspect === 'conflicts') return before.every((was) => now.some((it) => isDeepStrictEqual(it, was)));
+  if (aspect !== 'values') return hasOnly(difference, 'before', 'snapshot');
+
+  const sender = serverOf(node) === 'shop' ? 'office' : 'shop';
+  // The sender does not show a patch that found no record there.
+  const patches = stepsOf(difference)
+    .filter(([verb, writer]) => verb === 'merge' && serverOf(writer) === sender)
+    .map(([, , name, patch]) => ({ [`record/${name}`]: patch }));
+  const sources = [before, moments.now.at(-1).nodes[sender].values, ...patches].map((values) => fieldsOf(values));
+  const isKeptOrSent = (field) =>
+    sources.some((source) => field in source && isDeepStrictEqual(source[field], fieldsOf(now)[field]));
+  return Object.keys(before).every((key) => key in now) && Object.keys(fieldsOf(before)).every(isKeptOrSent);
+}
+
+/** True if conflicts differ when the shop returns to an office that has a gap only in the earlier release. */
+function differsAfterGap({ aspect, step: [verb, node], moments }) {
+  const hadGap = (release) => noticesAt(moments[release].slice(0, -1), 'office').includes('gaps');
+  return aspect === 'conflicts' && verb === 'online' && node === 'shop' && hadGap('before') && !hadGap('now');
 }
 
 export const SYNC = [
@@ -126,7 +146,7 @@ export const SYNC = [
     matches: (difference) =>
       hasOnly(difference, 'now', 'unsent') &&
       difference.moments.now.at(-1).offline.length > 0 &&
-      stepsOf(difference).some(([verb, , ms]) => verb === 'wait' && ms > 30 * 86_400_000),
+      stepsOf(difference).some(([verb, , ms]) => verb === 'wait' && ms > HORIZON_MS),
   },
   {
     after: '0.7.0',
@@ -162,6 +182,13 @@ export const SYNC = [
     after: '0.6.0',
     changelog: 'They are kept, and [appear](docs/reference/limits.md#unfinished-syncs).',
     matches: showsPagesAtHorizon,
+    diverges: true,
+  },
+  {
+    // The values are the same, but 0.6.0 found its conflicts in a snapshot, and later releases find them in the writes.
+    after: '0.6.0',
+    changelog: 'Replicas whose syncs had stayed cut beyond the horizon kept their gaps',
+    matches: differsAfterGap,
     diverges: true,
   },
 ];

@@ -175,6 +175,21 @@ describe.concurrent('a throttle at the shop', () => {
     await until('the value has arrived', async () => (await countAt(office)) === 1, { timeoutMs: 20_000 });
   });
 
+  test.for([{}, BEHIND_NAT])('lets an upload advance between frequent pauses: %j', async (options, context) => {
+    const { office, shop } = await openShop(context, options);
+    await shop.throttle('office', { bytesPerSecond: RATE, paused: true });
+    // The whole upload takes five seconds, so it ends only if each resumption continues it.
+    await fill(shop, 120, 2_000);
+    const hasArrived = async () => {
+      await sleep(5_000);
+      await shop.throttle('office', { paused: false });
+      await sleep(2_000);
+      await shop.throttle('office', { paused: true });
+      return (await countAt(office)) === 120;
+    };
+    await until('all values have arrived', hasArrived, { timeoutMs: 120_000 });
+  });
+
   test('does not make a shop behind NAT unreachable while its first upload is one large value', async (context) => {
     const office = await openReplica({ id: 'office', listen: 0 });
     context.onTestFinished(() => office.close());

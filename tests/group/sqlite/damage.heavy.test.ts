@@ -86,7 +86,7 @@ describe('copies that another program has checkpointed serve again, and none is 
   });
 });
 
-// The members notice it one after the other, and the last one may make a needless copy.
+// Rarely, one member replaces its intact copy. That loses nothing, since the copy is set aside. The cause is not known.
 onlyLong('copies that another program checkpoints while the members run serve again', SLOW, async () => {
   const shop = await withOrders();
   for (const id of shop.ids) inspect(shop.fileOf(id), 'pragma wal_checkpoint(truncate)');

@@ -66,7 +66,8 @@ test.each([129270417, 134310035, 134310899, 134310527])('seed %i refuses users i
   expect(await violatedBy(`--seed ${seed} --progress`)).toEqual(checks);
 });
 
-// The sender is switched off regularly, and its link is often down. The cause is not known.
+// The sender visits for a few seconds at a time, and leaves a heartbeat behind. This world samples its backlogs every 234 s, so
+// each visit counts as 30 s of contact. With the 10 s of a server, the shrunk script passes.
 test('seed 134310854 reports a stall although the sync moves', async () => {
   const checks = ['an-absent-peer-counts-as-stalled', 'a-moving-sync-counts-as-stalled'];
   expect(await violatedBy('--seed 134310854 --progress')).toEqual(checks);

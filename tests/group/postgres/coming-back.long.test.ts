@@ -50,6 +50,17 @@ async function makeWorthRewinding(primary) {
   await expectAllTheSame();
 }
 
+/** The primary writes a row that no other member gets, and is then killed. */
+async function killWithOwnWal(primary, n) {
+  const session = await members.connect(primary);
+  await members.cutOff(primary, 0, async () => {
+    await session.query(`set synchronous_commit = local; insert into kept values (${n})`).catch(() => undefined);
+    members.kill(primary);
+    // The end of the partition delivers the WAL that it has held back.
+    await expect.poll(async () => [primary, undefined].includes(await members.primary())).toBe(false);
+  });
+}
+
 test('all members stop together, and restart with all rows', async ({ skip }) => {
   if (MISSING !== null) skip(MISSING);
   for (const id of members.ids) members.kill(id);
@@ -129,11 +140,7 @@ test('a member copies the database if the WAL that its rewind needs is removed',
   const primary = await members.primary();
   const id = members.ids.find((one) => one !== primary);
   await makeWorthRewinding(primary);
-  const session = await members.connect(primary);
-  await members.cutOff(primary, 5_000, async () => {
-    await session.query('set synchronous_commit = local; insert into kept values (-6)').catch(() => undefined);
-    members.kill(primary);
-  });
+  await killWithOwnWal(primary, -6);
   await members.query(id, 'insert into kept values (-7)');
   await keepWal(id, false);
   members.said = [];
@@ -166,12 +173,7 @@ test('a former primary with a large database is rewound', { timeout: 600_000 }, 
   const rules = join(members.folder, primary, 'postgres/data/pg_ident.conf');
   renameSync(rules, join(members.folder, 'pg_ident.conf'));
   symlinkSync(join(members.folder, 'pg_ident.conf'), rules);
-  // The primary writes WAL that no other member gets, and is then killed.
-  const session = await members.connect(primary);
-  await members.cutOff(primary, 5_000, async () => {
-    await session.query('set synchronous_commit = local; insert into kept values (-3)').catch(() => undefined);
-    members.kill(primary);
-  });
+  await killWithOwnWal(primary, -3);
   await members.query(id, 'insert into kept values (-4)');
   members.said = [];
   await members.restart(primary);

@@ -94,6 +94,21 @@ export const FORMS = [
     diverges: true,
   },
   {
+    after: '0.7.0',
+    changelog: "After a partition, the `fields` of a device's put include all that differ",
+    matches: (difference) => {
+      const steps = difference.moments.now.map(({ step }) => step);
+      const isDevicePut = ({ key, kind, value }) =>
+        kind === 'put' &&
+        steps.some(
+          ([verb, node, name, form]) =>
+            verb === 'put' && DEVICES.includes(node) && key === `record/${name}` && isPartOf(value, form),
+        );
+      return steps.some(([verb]) => verb === 'link') && hasAllDifferingFields(difference, isDevicePut);
+    },
+    diverges: true,
+  },
+  {
     after: '0.6.0',
     changelog: '`fields` could name others too',
     matches: ({ aspect, before, now }) => {
@@ -137,17 +152,7 @@ export const FORMS = [
     // A patch that found no record has `fields` once the record exists: those in which the two differ.
     after: '0.6.0',
     changelog: "They write only a conflict's `fields`.",
-    matches: ({ aspect, node, before, now, moments }) => {
-      if (aspect !== 'conflicts' || !Array.isArray(before) || !Array.isArray(now)) return false;
-      const { values } = moments.now.at(-1).nodes[node];
-      const withFields = (it) => {
-        if (!isInapplicablePatch(it) || values[it.key] === undefined) return it;
-        const [named, shown] = [fieldsOf(it.value), fieldsOf(values[it.key])];
-        return { ...it, fields: Object.keys(named).filter((field) => named[field] !== (shown[field] ?? null)) };
-      };
-      const ordered = (it) => ({ ...it, fields: it.fields?.toSorted() });
-      return isSameList(before.map(withFields).map(ordered), now.map(ordered));
-    },
+    matches: (difference) => hasAllDifferingFields(difference, isInapplicablePatch),
     diverges: true,
   },
   {
@@ -254,6 +259,19 @@ function changedKeys(before, now) {
 function without(items, others) {
   const left = others.map(canonical);
   return items.filter((it) => !left.includes(canonical(it)) || !left.splice(left.indexOf(canonical(it)), 1));
+}
+
+/** True if the conflicts differ only in that those which `isMeant` selects now name each field that differs from the record. */
+function hasAllDifferingFields({ aspect, node, before, now, moments }, isMeant) {
+  if (aspect !== 'conflicts' || !Array.isArray(before) || !Array.isArray(now)) return false;
+  const { values } = moments.now.at(-1).nodes[node];
+  const withFields = (it) => {
+    if (!isMeant(it) || values[it.key] === undefined) return it;
+    const [named, shown] = [fieldsOf(it.value), fieldsOf(values[it.key])];
+    return { ...it, fields: Object.keys(named).filter((field) => named[field] !== (shown[field] ?? null)) };
+  };
+  const ordered = (it) => ({ ...it, fields: it.fields?.toSorted() });
+  return isSameList(before.map(withFields).map(ordered), now.map(ordered));
 }
 
 /** True if two lists have the same items, in any order. */

@@ -66,9 +66,11 @@ test.each(seedsOf(searchLength('BARISTA_RECIPE_RUNS', 8, 1_000)))('no ticket is 
 test('a till that is catching up shares nothing', () => play(1013782212));
 
 // A till that has lost its disk is cut off during its first sync. It has no quota, so the refusal loses no sale.
-onlyLong('a till that is catching up may refuse a call', () =>
-  expect(play(581880964)).rejects.toMatchObject({ code: 'ERR_BEHIND' }),
-);
+for (const seed of [581880964, 533448816]) {
+  onlyLong(`a till that is catching up may refuse a call: seed ${seed}`, () =>
+    expect(play(seed)).rejects.toMatchObject({ code: 'ERR_BEHIND' }),
+  );
+}
 
 test('repeated and invalid calls change nothing', async () => {
   const cluster = createCluster();

@@ -470,3 +470,22 @@ test.each([0, 10_000, 600_000])(
     for (const at of [office, docs(ship)]) expect(await listed(at)).toMatchObject([{ rule: 'late' }]);
   },
 );
+
+describe.each(['session', 'device'])('the patch of a %s that found no record is restored whole', (writer) => {
+  test.each([
+    ['session', 'merge'],
+    ['session', 'put'],
+    ['device', 'merge'],
+    ['device', 'put'],
+  ])('after a %s has created the record with %s', async (creator, verb) => {
+    const { office, ana, ben, sync, listed } = await site(undefined);
+    await (writer === 'device' ? docs(ana) : office).merge('1', CHART, { create: false });
+    await sync();
+    await (creator === 'device' ? docs(ben) : office)[verb]('1', { gate: 'locked', by: 'ben', note: 'new' });
+    await sync();
+    const conflicts = await listed();
+    expect(fieldsOf(conflicts)).toEqual([['/by', '/dose/amount', '/dose/unit']]);
+    await office.restore('1', conflicts[0].lost.stamp);
+    expect(await office.get('1')).toEqual({ ...CHART, note: 'new' });
+  });
+});

@@ -149,9 +149,9 @@ export const FORMS = [
     diverges: true,
   },
   {
-    // A patch that found no record has `fields` once the record exists: those in which the two differ.
-    after: '0.6.0',
-    changelog: "They write only a conflict's `fields`.",
+    // Once the record exists, the patch has the fields in which the two differ. In 0.6.0 it had none.
+    after: '0.7.0',
+    changelog: 'A patch finds no record, and a device then creates it',
     matches: (difference) => hasAllDifferingFields(difference, isInapplicablePatch),
     diverges: true,
   },

@@ -76,8 +76,11 @@ export function lostFieldsOf<Op, Value>(
   const recorded = isOnArrival && !isPatch ? form : repeats.get(nameOfLoss(lost.stamp));
   const all = [...leavesOf(own), ...(isPatch ? [] : lackedBy(own, [document, current]))];
   const traced = new Set(losses.map(({ field }) => pointerOf(field.path)));
+  // A patch that did not apply has lost every field, also those that no later write has taken.
+  const isUnapplied = isPatch && rule === 'inapplicable' && made === operation;
   // The records have only the losses to their writers, and the winner's server may have lacked the loser.
-  const isRecorded = recorded !== undefined && (isOnArrival || recorded.writers.includes(winner.client));
+  const isRecorded =
+    recorded !== undefined && !isUnapplied && (isOnArrival || recorded.writers.includes(winner.client));
   // The rules list a write when they are in doubt, and no field can then be ruled out.
   const isTaken = (field: Field): boolean =>
     traced.size === 0 && !isRecorded

@@ -488,4 +488,33 @@ describe.each(['session', 'device'])('the patch of a %s that found no record is 
     await office.restore('1', conflicts[0].lost.stamp);
     expect(await office.get('1')).toEqual({ ...CHART, note: 'new' });
   });
+
+  test('but only on request, if one of its fields has been removed on purpose', async () => {
+    const { office, ana, ben, sync, listed } = await site(undefined);
+    await (writer === 'device' ? docs(ana) : office).merge('1', CHART, { create: false });
+    await sync();
+    await docs(ben).merge('1', CHART);
+    await sync();
+    await docs(ben).merge('1', { by: null });
+    await sync();
+    const conflicts = await listed();
+    expect([await office.get('1'), fieldsOf(conflicts)]).toEqual([{ gate: 'locked', dose: CHART.dose }, [['/by']]]);
+    await office.restore('1', conflicts[0].lost.stamp);
+    expect(await office.get('1')).toEqual(CHART);
+  });
 });
+
+test.each(['before', 'after'])(
+  'an offline patch that arrives %s the creation of its record is in effect or listed whole',
+  async (when) => {
+    const { office, ana, ben, sync, listed } = await site(undefined);
+    await sync([ana]);
+    await docs(ana).merge('1', CHART, { create: false });
+    await (when === 'before' ? sync() : sync([ana]));
+    await docs(ben).merge('1', { gate: 'locked', by: 'ben', note: 'new' });
+    await sync([ana]);
+    await sync();
+    for (const { lost } of await listed()) await office.restore('1', lost.stamp);
+    expect(await office.get('1')).toEqual({ ...CHART, note: 'new' });
+  },
+);

@@ -8,7 +8,7 @@ import { listOf } from '../model/sequences.js';
 import type { VersionVector } from '../model/version-vector.js';
 import { type AcceptStamp, type Write, withCausality } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
-import { furtherWinnerOver, type KeyWrites } from './field-losses.js';
+import { furtherWinnerOver, isUnapplied, type KeyWrites } from './field-losses.js';
 
 /*
  * A dismissal names a losing write, and covers its losses to the writes that the accepting replica had. It records those in
@@ -50,8 +50,7 @@ export function undismissed<Op, Value>(
   const { key, lost, operation, rule, winner } = conflict;
   const { machine, order } = rules;
   const isOverruled = winner !== null && order(winner.stamp, lost.stamp) < 0 && machine.isBlind(operation);
-  const hasNoEffect = rule === 'inapplicable' && machine.outdatedOf(operation) === null;
-  if (isOverruled || hasNoEffect) return null;
+  if (isOverruled || isUnapplied(rule, operation, rules)) return null;
 
   const isCovered = (write: Write<Op>): boolean =>
     dismissals.some((it) => order(write, it) <= 0 && (it.overToo === undefined || write === it || hasSeen(it, write)));

@@ -39,6 +39,11 @@ export function writesAfter<Op>(writes: KeyWrites<Op>, loser: Write<Op>, order: 
   }, []);
 }
 
+/** True if a loser had no effect at all. An outdated patch is excepted, since some of its fields may apply. */
+export function isUnapplied<Op, Value>(rule: LossRule, operation: Op, { machine }: KeyRules<Op, Value>): boolean {
+  return rule === 'inapplicable' && machine.outdatedOf(operation) === null;
+}
+
 interface Search<Op, Value> {
   readonly loser: Write<Op>;
   readonly later: readonly Write<Op>[];

@@ -6,7 +6,7 @@ import { isOverrulable, madeOf, overrules } from '../keys/overruling.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { type AcceptStamp, nameStamp, type Write } from '../model/write.js';
-import { fieldLossesOf, fieldsLackedBy, type KeyWrites, writesAfter } from './field-losses.js';
+import { fieldLossesOf, fieldsLackedBy, isUnapplied, type KeyWrites, writesAfter } from './field-losses.js';
 import { isAmong, nameOfForm, nameOfLoss, type Repeats } from './repeats.js';
 
 /** The maximum total length of the names of a conflict's fields. */
@@ -77,10 +77,9 @@ export function lostFieldsOf<Op, Value>(
   const all = [...leavesOf(own), ...(isPatch ? [] : lackedBy(own, [document, current]))];
   const traced = new Set(losses.map(({ field }) => pointerOf(field.path)));
   // A patch that did not apply has lost every field, also those that no later write has taken.
-  const isUnapplied = isPatch && rule === 'inapplicable' && made === operation;
+  const hasLostAll = isPatch && isUnapplied(rule, operation, rules);
   // The records have only the losses to their writers, and the winner's server may have lacked the loser.
-  const isRecorded =
-    recorded !== undefined && !isUnapplied && (isOnArrival || recorded.writers.includes(winner.client));
+  const isRecorded = recorded !== undefined && !hasLostAll && (isOnArrival || recorded.writers.includes(winner.client));
   // The rules list a write when they are in doubt, and no field can then be ruled out.
   const isTaken = (field: Field): boolean =>
     traced.size === 0 && !isRecorded

@@ -10,6 +10,15 @@ test('each wanted difference has its line in the changelog', () => {
   expect(WANTED.map((it) => it.changelog).filter((words) => !changelog.includes(words))).toEqual([]);
 });
 
+test('a gap of 0.6.0 explains an added conflict, but not a missing one', () => {
+  const { matches } = WANTED.find((it) => it.changelog.endsWith('kept their gaps'));
+  const moment = (...notices) => ({ nodes: { office: { notices, values: {} } } });
+  const moments = { before: [moment('gaps'), moment()], now: [moment(), moment()] };
+  const at = { aspect: 'conflicts', node: 'office', step: ['online', 'shop'], moments };
+  const lost = [{ key: 'record/1', kind: 'merge', rule: 'overwritten', value: { gate: 'open' } }];
+  expect([matches({ ...at, before: [], now: lost }), matches({ ...at, before: lost, now: [] })]).toEqual([true, false]);
+});
+
 test('finds that 0.7.0 stops a shop which 0.6.0 has served', async () => {
   const { exitCode, stdout } = await compare(
     '--against',

@@ -86,16 +86,25 @@ function isNewShop(difference) {
   return uptimeMs < FIRST_SYNC_WAIT_MS || !hadData(difference);
 }
 
+/** True if the later release only adds conflicts, and only on records that this replica or its devices have written. */
+function addsConflictsWith(difference, replica) {
+  const { before, now } = difference;
+  const isIn = (list) => (conflict) => list.some((it) => isDeepStrictEqual(it, conflict));
+  const writes = stepsOf(difference).filter(([verb, node]) => WRITES_AT_SHOP.test(verb) && serverOf(node) === replica);
+  const isWritten = ({ key }) => writes.some(([, , name]) => key === `record/${name}`);
+  return before.every(isIn(now)) && now.every((it) => isIn(before)(it) || isWritten(it));
+}
+
 /** True if the pages of a cut snapshot have waited for the horizon, so that its notice ends and the sender's writes show. */
 function showsPagesAtHorizon(difference) {
   const { aspect, node, step, before, now, moments } = difference;
   if (step[0] !== 'wait' || !isCut(difference)) return false;
   if (!noticesAt(moments.now.slice(0, -1), serverOf(node)).includes('snapshot')) return false;
   if (step[2] <= HORIZON_MS || typeof before !== 'object' || typeof now !== 'object') return false;
-  if (aspect === 'conflicts') return before.every((was) => now.some((it) => isDeepStrictEqual(it, was)));
+  const sender = serverOf(node) === 'shop' ? 'office' : 'shop';
+  if (aspect === 'conflicts') return addsConflictsWith(difference, sender);
   if (aspect !== 'values') return hasOnly(difference, 'before', 'snapshot');
 
-  const sender = serverOf(node) === 'shop' ? 'office' : 'shop';
   // The sender does not show a patch that found no record there.
   const patches = stepsOf(difference)
     .filter(([verb, writer]) => verb === 'merge' && serverOf(writer) === sender)
@@ -104,6 +113,15 @@ function showsPagesAtHorizon(difference) {
   const isKeptOrSent = (field) =>
     sources.some((source) => field in source && isDeepStrictEqual(source[field], fieldsOf(now)[field]));
   return Object.keys(before).every((key) => key in now) && Object.keys(fieldsOf(before)).every(isKeptOrSent);
+}
+
+/** True if each loser of the earlier release is still listed, or is a delete that is in effect. */
+function keepsLosers({ node, before, now, moments }) {
+  if (!Array.isArray(before) || !Array.isArray(now)) return false;
+  const { values } = moments.now.at(-1).nodes[node];
+  // The kinds may differ, since a snapshot of 0.6.0 carried a compacted patch as a put.
+  const isListed = ({ key, value }) => now.some((it) => it.key === key && isDeepStrictEqual(it.value, value));
+  return before.every((was) => isListed(was) || (was.kind === 'delete' && !(was.key in values)));
 }
 
 /** True if conflicts differ when the shop returns to an office that has a gap only in the earlier release. */
@@ -188,7 +206,7 @@ export const SYNC = [
     // The values are the same, but 0.6.0 found its conflicts in a snapshot, and later releases find them in the writes.
     after: '0.6.0',
     changelog: 'Replicas whose syncs had stayed cut beyond the horizon kept their gaps',
-    matches: differsAfterGap,
+    matches: (difference) => differsAfterGap(difference) && keepsLosers(difference),
     diverges: true,
   },
 ];

@@ -1,4 +1,4 @@
-import { canonical, fieldsOf } from '../canonical.mjs';
+import { canonical, fieldsOf, without } from '../canonical.mjs';
 import { FIRST_RECORD } from '../stories.mjs';
 
 const LISTS = ['conflicts', 'problems'];
@@ -253,12 +253,6 @@ function changedFields({ aspect, before, now }) {
 
 function changedKeys(before, now) {
   return Object.keys({ ...before, ...now }).filter((key) => canonical(before[key]) !== canonical(now[key]));
-}
-
-/** The items of a list that are left if each of the `others` removes an equal one. */
-function without(items, others) {
-  const left = others.map(canonical);
-  return items.filter((it) => !left.includes(canonical(it)) || !left.splice(left.indexOf(canonical(it)), 1));
 }
 
 /** True if the conflicts differ only in that those which `isMeant` selects now name each field that differs from the record. */

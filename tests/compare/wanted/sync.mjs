@@ -1,7 +1,7 @@
 /** The wanted differences in first syncs, sessions and notices. wanted.mjs describes an entry. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { fieldsOf } from '../canonical.mjs';
+import { fieldsOf, without } from '../canonical.mjs';
 
 const FIRST_SYNC_WAIT_MS = 5 * 60_000;
 const HORIZON_MS = 30 * 86_400_000;
@@ -89,10 +89,9 @@ function isNewShop(difference) {
 /** True if the later release only adds conflicts, and only on records that this replica or its devices have written. */
 function addsConflictsWith(difference, replica) {
   const { before, now } = difference;
-  const isIn = (list) => (conflict) => list.some((it) => isDeepStrictEqual(it, conflict));
   const writes = stepsOf(difference).filter(([verb, node]) => WRITES_AT_SHOP.test(verb) && serverOf(node) === replica);
   const isWritten = ({ key }) => writes.some(([, , name]) => key === `record/${name}`);
-  return before.every(isIn(now)) && now.every((it) => isIn(before)(it) || isWritten(it));
+  return without(before, now).length === 0 && without(now, before).every(isWritten);
 }
 
 /** True if the pages of a cut snapshot have waited for the horizon, so that its notice ends and the sender's writes show. */
@@ -119,7 +118,7 @@ function showsPagesAtHorizon(difference) {
 function keepsLosers({ node, before, now, moments }) {
   if (!Array.isArray(before) || !Array.isArray(now)) return false;
   const { values } = moments.now.at(-1).nodes[node];
-  // The kinds may differ, since a snapshot of 0.6.0 carried a compacted patch as a put.
+  // The kinds may differ, since 0.6.0 could list a patch as a put after a gap.
   const isListed = ({ key, value }) => now.some((it) => it.key === key && isDeepStrictEqual(it.value, value));
   return before.every((was) => isListed(was) || (was.kind === 'delete' && !(was.key in values)));
 }

@@ -340,6 +340,9 @@ describe.skipIf(!hasChromium)('the console', () => {
         await openReplica({ id: n === 0 ? 'office' : n < 8 ? `shop-${n}` : `till-${n}`, listen: 0, peers }),
       );
     }
+    // The replicas share this process. While they learn of each other, a busy machine has no time to answer the console.
+    for (const replica of replicas)
+      await expect.poll(async () => (await replica.status()).waitsFor, { timeout: 180_000 }).toHaveLength(99);
     const tab = await consoleOf('--at', `127.0.0.1:${replicas[50].address.port}`);
     await tab.shows('.tile dd', ['100 of 100 up', '99 of 99 up', 'in sync', 'none']);
     for (const replica of replicas.splice(97)) await replica.close();

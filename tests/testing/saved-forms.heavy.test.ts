@@ -489,6 +489,21 @@ describe.each(['session', 'device'])('the patch of a %s that found no record is 
     expect(await office.get('1')).toEqual({ ...CHART, note: 'new' });
   });
 
+  test('after a delete has arrived late, and a device has set one of its fields', async () => {
+    const { ship, office, ana, ben, sync, listed } = await site({ note: 'old' });
+    await sync([ship], [ben]);
+    await docs(ship).delete('1');
+    await sync([ship], [ben]);
+    await (writer === 'device' ? docs(ana) : office).merge('1', CHART, { create: false });
+    await sync([ship], [ben]);
+    await docs(ben).merge('1', { by: 'ben' });
+    await sync([ship]);
+    await sync();
+    const patch = (await listed()).find(({ rule }) => rule === 'inapplicable');
+    await office.restore('1', patch.lost.stamp);
+    expect(await office.get('1')).toEqual(CHART);
+  });
+
   test('but only on request, if one of its fields has been removed on purpose', async () => {
     const { office, ana, ben, sync, listed } = await site(undefined);
     await (writer === 'device' ? docs(ana) : office).merge('1', CHART, { create: false });
@@ -518,3 +533,87 @@ test.each(['before', 'after'])(
     expect(await office.get('1')).toEqual({ ...CHART, note: 'new' });
   },
 );
+
+describe.each([2_000, 3_600_000])('with waits of %i ms, a later patch that found no record', (waitMs) => {
+  const CREATIONS = {
+    put: (at) => at.put('1', CHART),
+    merge: (at) => at.merge('1', CHART),
+    save: (at) => at.save('1', undefined, CHART),
+    'pair of merges': async (at) => {
+      await at.merge('1', { by: 'ana' });
+      await at.merge('1', { gate: 'locked', dose: CHART.dose }, { create: false });
+    },
+  };
+  const PATCH = { gate: 'open', by: 'ana', dose: { amount: 9 }, note: 'new' };
+
+  const PASTS = {
+    'was never written': () => undefined,
+    'was deleted': (office) => office.put('1', STOP).then(() => office.delete('1')),
+    'had expired': (office) => office.put('1', STOP, { ttlMs: waitMs }),
+    'expired while the device was offline': (office) => office.put('1', STOP, { ttlMs: 3.5 * waitMs }),
+  };
+
+  describe.each(Object.keys(PASTS))('on a key that %s', (past) => {
+    const stories = Object.keys(CREATIONS).flatMap((how) => ['session', 'device'].map((writer) => [how, writer]));
+
+    test.each(stories)('takes nothing from an offline %s, if a %s made it', async (how, writer) => {
+      const { cluster, office, ana, ben, sync, listed } = await site(undefined, waitMs);
+      await PASTS[past](office);
+      await sync([ana]);
+      await cluster.advance(2 * waitMs);
+      await CREATIONS[how](docs(ana));
+      await sync([ana]);
+      await (writer === 'device' ? docs(ben) : office).merge('1', PATCH, { create: false });
+      await sync([ana]);
+      await sync();
+      const conflicts = await listed();
+      expect([await office.get('1'), fieldsOf(conflicts), ana.problems]).toEqual([
+        CHART,
+        [['/gate', '/dose/amount', '/note']],
+        [],
+      ]);
+      await office.restore('1', conflicts[0].lost.stamp);
+      expect(await office.get('1')).toEqual({ ...PATCH, dose: { amount: 9, unit: 'ml' } });
+    });
+  });
+
+  test.each(['before', 'after'])('differs from one on a value that expires later, seen %s its put', async (when) => {
+    const { cluster, office, ana, sync } = await site(undefined, waitMs);
+    if (when === 'before') cluster.partition([ana]);
+    await office.put('1', { gate: 'shut' }, { ttlMs: 20 * waitMs });
+    await sync([ana]);
+    await docs(ana).merge('1', { gate: 'locked', note: 'new' });
+    await sync([ana]);
+    await office.merge('1', { gate: 'open' }, { create: false });
+    await sync([ana]);
+    await sync();
+    expect([await office.get('1'), fieldsOf(ana.problems)]).toEqual([{ gate: 'open', note: 'new' }, [['/gate']]]);
+  });
+
+  test('differs from one on a record that was created again after it had expired', async () => {
+    const { cluster, office, ana, sync } = await site(undefined, waitMs);
+    await office.put('1', STOP, { ttlMs: waitMs });
+    await cluster.advance(100 * waitMs);
+    await office.merge('1', { gate: 'shut' });
+    await cluster.converge();
+    cluster.partition([ana]);
+    await docs(ana).merge('1', { gate: 'locked', note: 'new' });
+    await cluster.advance(2_000);
+    await office.merge('1', { gate: 'open' }, { create: false });
+    await sync();
+    expect([await office.get('1'), fieldsOf(ana.problems)]).toEqual([{ gate: 'open', note: 'new' }, [['/gate']]]);
+  });
+
+  test.each(['put', 'merge', 'putIfAbsent'])('differs from one that follows a %s, which wins', async (verb) => {
+    const { office, ana, sync } = await site(undefined, waitMs);
+    await sync([ana]);
+    await office[verb]('1', { gate: 'shut' });
+    await sync([ana]);
+    await docs(ana).merge('1', { gate: 'locked', note: 'new' });
+    await sync([ana]);
+    await office.merge('1', { gate: 'open' }, { create: false });
+    await sync([ana]);
+    await sync();
+    expect([await office.get('1'), fieldsOf(ana.problems)]).toEqual([{ gate: 'open', note: 'new' }, [['/gate']]]);
+  });
+});

@@ -1,8 +1,8 @@
 import type { ClientId } from '../../../base/ids.js';
-import { foldHistory, startOf, writeAt } from '../keys/key-history.js';
+import { foldHistory, startOf, type ValueUnder, writeAt } from '../keys/key-history.js';
 import { outcomesOf } from '../keys/outcomes.js';
 import { madeOf } from '../keys/overruling.js';
-import { mergeWrites, unfold } from '../keys/trail.js';
+import { droppedAt, mergeWrites, unfold } from '../keys/trail.js';
 import { madeAtOf } from '../log/device-writes.js';
 import { followsForgottenDelete } from '../log/late-operations.js';
 import type { WriteLog } from '../log/write-log.js';
@@ -10,9 +10,10 @@ import type { BatchRequest, DeviceKnowledge } from '../messages/messages.js';
 import { countEarlier, countUpTo, findLast, type History, withoutRange } from '../model/history.js';
 import { listOf } from '../model/sequences.js';
 import type { VersionVector } from '../model/version-vector.js';
-import { type AcceptStamp, hasSameStamp, nameStamp, type Write, withOperation } from '../model/write.js';
+import { type AcceptStamp, dateOf, hasSameStamp, nameStamp, type Write, withOperation } from '../model/write.js';
 import type { AcceptClock } from '../time/clock.js';
 import { MadeOrder } from './made-order.js';
+import { type AbsentFrom, NEVER_ABSENT, unappliedAmong } from './unapplied-patches.js';
 
 /** A write is stamped shortly after it is judged, and a value may expire in between. */
 const STAMPING_MS = 10;
@@ -38,6 +39,8 @@ export interface UnseenChange<Op> {
 export interface UnseenCursor {
   readonly seen: VersionVector;
   readonly last: number;
+  /** The state in which they have left the key. */
+  readonly absentFrom: AbsentFrom;
 }
 
 export interface UnseenPage<Op> {
@@ -67,11 +70,7 @@ export class UnseenChanges<Op, Value> {
     if (dropped > 0) return madeMs < (clock.utcOf(dropped) ?? 0);
 
     // Computing a large set for each of its additions would take quadratic time.
-    const base = log.storage.base(key);
-    const hasTtl =
-      log.histories.indexOf(key)?.hasTtl ??
-      log.storage.history(key).some((it) => log.rules.machine.hasTtl(it.operation));
-    if (!hasTtl && (base === null || startOf(base, log.rules).expires === null)) return false;
+    if (!this.#mayExpire(key)) return false;
 
     const value = log.read(key);
     if (value?.kind !== 'value' || value.expires === null) return false;
@@ -79,17 +78,47 @@ export class UnseenChanges<Op, Value> {
     return madeMs < expiresAt && expiresAt <= (clock.utcOf(clock.dateOf(clock.reading(now), now)) ?? 0) + STAMPING_MS;
   }
 
+  #mayExpire(key: string): boolean {
+    const { histories, storage, rules } = this.#log;
+    const base = storage.base(key);
+    const hasTtl =
+      histories.indexOf(key)?.hasTtl ?? storage.history(key).some((it) => rules.machine.hasTtl(it.operation));
+    return hasTtl || (base !== null && startOf(base, rules).expires !== null);
+  }
+
   /** The key's value as a total, as it was at the accept time `saw`; undefined if the replica no longer knows it. */
   valueAt(key: string, saw: number): Op | undefined {
+    const value = this.#foldedUpTo(key, saw);
+    return value?.kind === 'value' && value.last.acceptTime === saw
+      ? this.#log.rules.machine.total(value.value, null)
+      : undefined;
+  }
+
+  /** Null also if the value was dropped. */
+  #foldedUpTo(key: string, saw: number): ValueUnder<Op, Value> {
     const { rules, storage } = this.#log;
     const { floor, writes } = unfold(storage.base(key), rules);
     const all = mergeWrites(storage.history(key), writes, rules.order);
     const had = all.slice(0, countEarlier(all, saw + 1));
     const start = had.findLast((it) => rules.machine.isBlind(it.operation)) ?? floor;
-    const value = start?.valueDropped === true ? null : foldHistory(floor, had, rules);
-    return value?.kind === 'value' && value.last.acceptTime === saw
-      ? rules.machine.total(value.value, null)
-      : undefined;
+    return start?.valueDropped === true ? null : foldHistory(floor, had, rules);
+  }
+
+  /** When the value that a device saw has ended, if that may have been before one of the `unseen` patches. */
+  #endOfSeen(key: string, saw: number, unseen: readonly Write<Op>[]): AbsentFrom {
+    if (saw === 0) return 0;
+    const log = this.#log;
+    const patch = unseen.findLast((it) => log.rules.machine.isPatch(it.operation));
+    if (patch === undefined) return NEVER_ABSENT;
+    const base = log.baseOrTombstone(key);
+    const dropped = base !== null && base.acceptTime >= saw ? droppedAt(base) : null;
+    if (dropped !== null || !this.#mayExpire(key)) return dropped ?? NEVER_ABSENT;
+
+    // The history of a busy key must not be replayed for each write.
+    const current = log.read(key);
+    if (current?.kind === 'value' && (current.expires ?? 0) > dateOf(patch)) return NEVER_ABSENT;
+    const seen = this.#foldedUpTo(key, saw);
+    return (seen?.kind === 'value' ? seen.expires : null) ?? NEVER_ABSENT;
   }
 
   /** The accept time at which a batch counts as made on a key. */
@@ -117,7 +146,15 @@ export class UnseenChanges<Op, Value> {
         .slice(start)
         .filter((it, at) => matters(it) && log.seen.includes(it) && log.histories.takesEffect(key, start + at));
     };
-    const cursor = (): UnseenCursor => ({ seen: log.seen.clone(), last: Math.max(view.at(-1)?.acceptTime ?? 0, saw) });
+    // A patch that found no record has changed nothing, so no edit may lose to it.
+    const applied = (writes: readonly Write<Op>[], before: AbsentFrom): [readonly Write<Op>[], UnseenCursor] => {
+      const { unapplied, after } = unappliedAmong(writes, before, machine);
+      const last = Math.max(view.at(-1)?.acceptTime ?? 0, saw);
+      return [
+        writes.filter((it) => !unapplied.has(it) || isOwn(it)),
+        { seen: log.seen.clone(), last, absentFrom: after },
+      ];
+    };
 
     if (
       from !== null &&
@@ -125,9 +162,9 @@ export class UnseenChanges<Op, Value> {
       (base?.acceptTime ?? 0) <= from.last &&
       this.#continues(from, index.latest)
     ) {
-      const added = loggedAfter(from.last);
+      const [added, cursor] = applied(loggedAfter(from.last), from.absentFrom);
       const changes = added.map((write) => changeOf(write, isOwn(write), false));
-      if (!added.some((it) => this.#isOpaque(it))) return { changes, isContinued: true, cursor: cursor() };
+      if (!added.some((it) => this.#isOpaque(it))) return { changes, isContinued: true, cursor };
     }
 
     const { floor, writes: trail } = unfold(base, log.rules);
@@ -138,7 +175,8 @@ export class UnseenChanges<Op, Value> {
     if (!isForgotten && lastOfOthers <= saw && compacted.every(isOwn))
       return { changes: [], isContinued: false, cursor: null };
 
-    const unseen = mergeWrites(loggedAfter(saw), compacted, order);
+    const since = mergeWrites(loggedAfter(saw), compacted, order);
+    const [unseen, cursor] = applied(since, isForgotten ? 0 : this.#endOfSeen(key, saw, since));
     const has = (stamp: AcceptStamp): boolean =>
       log.get({ key, ...stamp }) !== undefined || writeAt(trail, stamp, order) !== undefined;
     const isGap = (it: AcceptStamp): boolean =>
@@ -150,7 +188,7 @@ export class UnseenChanges<Op, Value> {
       const operation = machine.total(undefined, null);
       changes.unshift({ operation, write: null, isOwn: false, made: Number.POSITIVE_INFINITY, followsGap: false });
     }
-    return { changes, isContinued: false, cursor: cursor() };
+    return { changes, isContinued: false, cursor };
   }
 
   /** True if each write on a key that was claimed since the cursor follows it. `latest` covers the key's writes. */

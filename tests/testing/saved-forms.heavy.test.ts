@@ -577,9 +577,9 @@ describe.each([2_000, 3_600_000])('with waits of %i ms, a later patch that found
     });
   });
 
-  test.each(['before', 'after'])('differs from one on a value that expires later, seen %s its put', async (when) => {
+  test.each(['before', 'after'])('differs from one on a value that expires later, put %s the cut', async (when) => {
     const { cluster, office, ana, sync } = await site(undefined, waitMs);
-    if (when === 'before') cluster.partition([ana]);
+    if (when === 'after') cluster.partition([ana]);
     await office.put('1', { gate: 'shut' }, { ttlMs: 20 * waitMs });
     await sync([ana]);
     await docs(ana).merge('1', { gate: 'locked', note: 'new' });

@@ -617,3 +617,70 @@ describe.each([2_000, 3_600_000])('with waits of %i ms, a later patch that found
     expect([await office.get('1'), fieldsOf(ana.problems)]).toEqual([{ gate: 'open', note: 'new' }, [['/gate']]]);
   });
 });
+
+describe('a session creates a record with a null field that an offline device has set', () => {
+  async function createdTwice() {
+    const world = await site(undefined);
+    await world.sync([world.ana]);
+    await docs(world.ana).merge('1', { drink: 'tea', tag: 'x' });
+    await world.sync([world.ana]);
+    await world.office.merge('1', { state: 'paid', tag: null });
+    return world;
+  }
+
+  test('a field that its form left blank removes nothing', async () => {
+    const { office, sync, listed } = await createdTwice();
+    await sync();
+    expect([await office.get('1'), await listed()]).toEqual([{ state: 'paid', drink: 'tea', tag: 'x' }, []]);
+  });
+
+  test('a patch of the existing record removes the field', async () => {
+    const { office, ana, sync } = await createdTwice();
+    await office.merge('1', { tag: null }, { create: false });
+    await sync();
+    expect([await office.get('1'), fieldsOf(ana.problems)]).toEqual([{ state: 'paid', drink: 'tea' }, [['/tag']]]);
+  });
+});
+
+test('a later patch that found no record takes nothing from an offline device whose expired value was dropped', async () => {
+  const { cluster, office, ana, sync } = await site(undefined);
+  await office.put('1', STOP, { ttlMs: 60_000 });
+  await sync([ana]);
+  await cluster.advance(2 * 86_400_000);
+  await docs(ana).merge('1', CHART);
+  await cluster.advance(2_000);
+  await office.merge('1', { gate: 'open' }, { create: false });
+  await sync();
+  expect([await office.get('1'), ana.problems]).toEqual([CHART, []]);
+});
+
+describe("a session's patch during the upload of a backlog", () => {
+  /** Ana's last write is `last`. The office patches the gate just before the server judges it. */
+  async function upload(first, last) {
+    // A server continues from the previous write only in a long history.
+    const KEYSTROKES = 20;
+    let judged = 0;
+    const validate = async () => {
+      if (++judged === KEYSTROKES + 1) await office.merge('1', { gate: 'open' }, { create: false });
+      return true;
+    };
+    const { office, ana, sync } = await site(first, 2_000, { web: { validate } });
+    await sync([ana]);
+    await office.merge('1', { by: 'ben' }, { create: false });
+    for (let at = 0; at < KEYSTROKES; at++) await docs(ana).merge('1', { [`note${at}`]: null }, { create: false });
+    await last(docs(ana));
+    await sync([ana]);
+    await sync();
+    expect(judged).toBe(KEYSTROKES + 1);
+    return office.get('1');
+  }
+
+  test('beats an older edit', async () => {
+    const edit = (at) => at.merge('1', { gate: 'locked' }, { create: false });
+    expect(await upload({ gate: 'shut' }, edit)).toEqual({ gate: 'open', by: 'ben' });
+  });
+
+  test('takes nothing from a new record, which it has not found', async () => {
+    expect(await upload(undefined, (at) => at.merge('1', CHART))).toEqual(CHART);
+  });
+});

@@ -48,8 +48,8 @@ test.for([
   ['a row', "insert into orders select repeat('tea ', 400) from generate_series(1, 14000)"],
   ['a record of several segments', "select pg_logical_emit_message(true, 'import', repeat('tea ', 9000000))"],
 ])('a commit survives two failovers after the WAL has ended with a segment, within %s', async ([, statement]) => {
-  // Without the WAL writer, an import flushes only whole segments.
-  signal(processesOf(members, primary, /walwriter|background writer/), 'SIGSTOP');
+  // Without the WAL writer, an import flushes only whole segments. Autovacuum would flush the rest.
+  signal(processesOf(members, primary, /walwriter|background writer|autovacuum launcher/), 'SIGSTOP');
   await (await members.connect(primary)).query(`begin; ${statement}`);
   const torn = `select count(*)::int from pg_stat_replication
     where flush_lsn = pg_current_wal_flush_lsn() and flush_lsn::text like '%000000' and flush_lsn > replay_lsn`;

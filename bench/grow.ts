@@ -106,7 +106,7 @@ async function told(writes: number) {
   };
   const history = await timed(async (client) => {
     const session = client.session({ timeoutMs: 60_000 });
-    for (let page = await session.history('hot'); page.kind === 'history' && page.cursor !== null; ) {
+    for (let page = await session.history('hot'); page.kind === 'history' && page.cursor !== null;) {
       page = await session.history('hot', { after: page.cursor });
     }
   });

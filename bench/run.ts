@@ -42,7 +42,7 @@ const BY_NAME = [
 ];
 
 /** The major version of Node.js on which the figures of the manual are measured. */
-const PUBLISHED_NODE = 24;
+const PUBLISHED_NODE = 26;
 
 const USAGE = `Usage: npm run bench -- [--quick] [NAME...] [document]
 

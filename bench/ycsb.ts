@@ -31,7 +31,7 @@ async function longestStall(servers: readonly Server[]): Promise<number> {
 
 /** Replicas exchange reports every 10 seconds, so on their own they would compact most writes only after the run. */
 async function keepCompacting(servers: readonly Server[], ms: number): Promise<void> {
-  for (const end = performance.now() + ms; performance.now() + COMPACT_MS < end; ) {
+  for (const end = performance.now() + ms; performance.now() + COMPACT_MS < end;) {
     await delay(COMPACT_MS);
     await compact(servers);
   }

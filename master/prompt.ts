@@ -47,10 +47,7 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
   let isInterrupted = false;
   let hasLeft = false;
   let commands = 0;
-  let leave = (): void => {};
-  const left = new Promise<void>((resolve) => {
-    leave = resolve;
-  });
+  const { promise: left, resolve: leave } = Promise.withResolvers<void>();
   const input = new TerminalInput({
     input: options.input,
     output: screen,

@@ -31,7 +31,7 @@ if (isDue) {
     packages: 'external',
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     define: { IS_BUNDLED: 'true' },
     logLevel: 'warning',
   };

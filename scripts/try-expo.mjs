@@ -1,7 +1,7 @@
 /**
  * `node scripts/try-expo.mjs` installs the packed package in a copy of examples/expo-jobs. It checks the types of the example
  * and of the guide against the real libraries, bundles the example with Metro, and runs scripts/expo/story.js in Hermes.
- * The package must be built. It needs Node.js 24, and Linux on x64.
+ * The package must be built. It needs Linux on x64.
  */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';

@@ -8,7 +8,7 @@ trap 'rm -rf "$folder"' EXIT
 echo '{ "type": "module" }' >"$folder/package.json"
 # Auth.js names only one minor version of Kysely as its peer.
 npm install --silent --no-audit --no-fund --legacy-peer-deps --prefix "$folder" \
-  "kysely@$1" "drizzle-orm@$2" @auth/kysely-adapter @types/node@20
+  "kysely@$1" "drizzle-orm@$2" @auth/kysely-adapter @types/node@26
 for name in kysely drizzle-orm; do node -p "'$name ' + require('$folder/node_modules/$name/package.json').version"; done
 
 BARISTA_ORMS=$folder node node_modules/vitest/vitest.mjs run tests/client/orm

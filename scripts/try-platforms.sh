@@ -61,7 +61,7 @@ on_musl() {
 
 on_windows() {
   install --os=win32 --ignore-scripts
-  unpack_node win-x64 20.19.5
+  unpack_node win-x64 "$(node -p process.versions.node)"
   export WINEPREFIX=$PWD/wine WINEDEBUG=-all
   # Stops only the processes of this prefix.
   trap 'wineserver --kill || true' EXIT

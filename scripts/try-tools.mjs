@@ -12,7 +12,7 @@ import { basename, delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
-const PEERS = ['kysely@0.28', 'drizzle-orm@0.45', 'mongodb@6', 'react'];
+const PEERS = ['kysely@0.29', 'drizzle-orm@0.45', 'mongodb@8', 'react'];
 const PAGE = `'use client';
 import { openDevice } from 'barista/device';
 import { useDevice, useStatus } from 'barista/react';

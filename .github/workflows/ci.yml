@@ -14,16 +14,11 @@ concurrency:
 
 jobs:
   checks:
-    strategy:
-      fail-fast: false
-      matrix:
-        # The main platform, and the oldest supported one.
-        node: [24, 20]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     container:
       # Debian 12 has the Thrift compiler version that scripts/gen-thrift.sh requires.
-      image: node:${{ matrix.node }}-bookworm
+      image: node:26-bookworm
       # Tests need an init process to reap orphans, and permission to create namespaces and mount small disks.
       options: --init --cap-add SYS_ADMIN --cap-add NET_ADMIN --security-opt apparmor=unconfined
     steps:
@@ -31,5 +26,3 @@ jobs:
         with:
           persist-credentials: false
       - run: .ci/run
-        env:
-          BARISTA_CI_NODE: ${{ matrix.node }}

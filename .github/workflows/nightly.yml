@@ -22,8 +22,8 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 180
     container:
-      # The same container as in ci.yml, with the main version of Node.js.
-      image: node:24-bookworm
+      # The same container as in ci.yml.
+      image: node:26-bookworm
       options: --init --cap-add SYS_ADMIN --cap-add NET_ADMIN --security-opt apparmor=unconfined
     steps:
       - uses: actions/checkout@v4

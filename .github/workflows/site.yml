@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version-file: .nvmrc
       - id: pages
         if: github.event_name == 'workflow_dispatch'
         uses: actions/configure-pages@v5

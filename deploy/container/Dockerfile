@@ -1,10 +1,10 @@
 # Builds a replica image from a clone: docker build --file deploy/container/Dockerfile --tag barista .
-FROM node:24-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 WORKDIR /barista
 COPY . .
 RUN npm ci --no-audit --no-fund && npm pack --pack-destination /tmp
 
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 COPY --from=build /tmp/barista-*.tgz /tmp/
 RUN npm install --global --no-audit --no-fund /tmp/barista-*.tgz && rm /tmp/barista-*.tgz \
   && mkdir /data && chown node:node /data

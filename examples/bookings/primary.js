@@ -170,7 +170,7 @@ class Primary {
     const { members } = this.#heard;
     // A later roll call could miss a new replica that some members do not know yet, so its copy does not count.
     const counts = (holder) => members.length < copies || members.includes(holder);
-    for (let wanted = copies; ; ) {
+    for (let wanted = copies; ;) {
       const state = await this.#waitFor(write, `a decision needs ${copies} copies`, (it) =>
         write.replicated(wanted, it),
       );

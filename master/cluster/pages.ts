@@ -15,7 +15,7 @@ type Entries = StoreReply<Uint8Array>['entries'];
 export async function* storePages(
   ask: (request: StoreRequest) => Promise<StoreReply<Uint8Array>>,
 ): AsyncGenerator<Entries> {
-  for (let after: string | null = null, more = true; more; ) {
+  for (let after: string | null = null, more = true; more;) {
     const page: StoreReply<Uint8Array> = await ask({ after, entriesMax: PAGE_ITEMS_MAX });
     yield page.entries;
     more = page.more;
@@ -27,7 +27,7 @@ export async function* storePages(
 export async function* logPages(
   ask: (request: LogRequest) => Promise<LogReply<KvOperation>>,
 ): AsyncGenerator<readonly Write<KvOperation>[]> {
-  for (let after: AcceptStamp | null = null, more = true; more; ) {
+  for (let after: AcceptStamp | null = null, more = true; more;) {
     const page: LogReply<KvOperation> = await ask({ after, writesMax: PAGE_ITEMS_MAX });
     yield page.entries;
     more = page.more;
@@ -39,7 +39,7 @@ export async function* logPages(
 export async function* conflictPages(
   ask: (request: ConflictsRequest) => Promise<ConflictsReply<KvOperation>>,
 ): AsyncGenerator<readonly Conflict<KvOperation>[]> {
-  for (let from: ConflictsFrom = { kind: 'start' }, more = true; more; ) {
+  for (let from: ConflictsFrom = { kind: 'start' }, more = true; more;) {
     const page: ConflictsReply<KvOperation> = await ask({
       prefix: '',
       from,

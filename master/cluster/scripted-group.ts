@@ -145,7 +145,7 @@ export class ScriptedGroup {
     const server = await this.#settleWith(id);
     const changesOf = async (space: Space): Promise<readonly WatchedEvent[]> => {
       const all: WatchedEvent[] = [];
-      for (let after = FIRST; ; ) {
+      for (let after = FIRST; ;) {
         const watched = { space, path: space === 'keys' ? '' : '/', isDeep: true, after, budgetMs: 0 };
         const reply = await this.#ask(server.admin, 'watchNodes', watched, REPLY_MS);
         if (reply.kind === 'missed') {

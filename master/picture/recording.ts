@@ -90,12 +90,7 @@ export interface DeviceSync {
 }
 
 export type RunEvent =
-  | DeviceSync
-  | Request
-  | Exchange
-  | Loss
-  | Election
-  | { readonly kind: 'deposed' | 'exited'; readonly replica: string };
+  DeviceSync | Request | Exchange | Loss | Election | { readonly kind: 'deposed' | 'exited'; readonly replica: string };
 
 export type Life = 'running' | 'paused' | 'down';
 

@@ -44,7 +44,7 @@ export async function shrink<Found extends { readonly schedule: Schedule }>(
   let best = found;
   let runs = 0;
   for (let size = Math.ceil(found.schedule.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-    for (let at = 0; at < best.schedule.length && runs++ < SHRINK_RUNS_MAX; ) {
+    for (let at = 0; at < best.schedule.length && runs++ < SHRINK_RUNS_MAX;) {
       const smaller = await findUnder(best.schedule.toSpliced(at, size));
       if (smaller === null) at += size;
       else best = smaller;

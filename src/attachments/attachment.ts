@@ -90,7 +90,7 @@ async function* verified(
   const chunk = new Uint8Array(hasher === null ? 0 : Math.min(size, CHUNK_BYTES));
   let done = 0;
   for await (const piece of read(start, start + length, options)) {
-    for (let at = 0; hasher !== null && at < piece.length; ) {
+    for (let at = 0; hasher !== null && at < piece.length;) {
       const filled = (done + at) % CHUNK_BYTES;
       const part = piece.subarray(at, at + CHUNK_BYTES - filled);
       chunk.set(part, filled);

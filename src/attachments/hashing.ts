@@ -48,7 +48,7 @@ export async function* blocksOf(source: AttachmentSource): AsyncGenerator<Uint8A
   for await (const piece of piecesOf(source)) {
     if (!isBytes(piece)) throw notBytes();
     checkSize(size + piece.length);
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       const part = piece.subarray(at, at + BLOCK_BYTES - (size % BLOCK_BYTES));
       block.set(part, size % BLOCK_BYTES);
       at += part.length;

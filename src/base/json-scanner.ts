@@ -67,7 +67,7 @@ export function tokensOf(json: string): readonly string[] {
 export function compactJson(json: string): string {
   let compact = '';
   let from = 0;
-  for (let at = 0; at < json.length; ) {
+  for (let at = 0; at < json.length;) {
     const unit = json.charCodeAt(at);
     if (unit <= SPACE) {
       compact += json.slice(from, at);
@@ -82,7 +82,7 @@ export function compactJson(json: string): string {
 export function depthOf(json: string): number {
   let depth = 0;
   let deepest = 0;
-  for (let at = 0; at < json.length; ) {
+  for (let at = 0; at < json.length;) {
     const unit = json.charCodeAt(at);
     if (isOpening(unit)) deepest = Math.max(deepest, ++depth);
     else if (isClosing(unit)) depth--;

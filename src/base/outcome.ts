@@ -5,8 +5,7 @@ import { BaristaError, type ErrorCode } from './errors.js';
  * so that a simulated cluster runs to completion inside one event and a seed replays it.
  */
 export type Outcome<T> =
-  | { readonly ok: true; readonly value: T }
-  | { readonly ok: false; readonly error: BaristaError };
+  { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: BaristaError };
 
 /** Receives the outcome, exactly once. */
 export type Done<T> = (outcome: Outcome<T>) => void;

@@ -16,7 +16,7 @@ export function* until<T>(start: (done: Done<T>) => void): Task<T> {
 export function runTask<T>(task: Task<T>, done: Done<T>): void {
   const resume = (first: Outcome<unknown>): void => {
     // Callbacks that are called at once continue this loop, so that the stack does not grow.
-    for (let outcome: Outcome<unknown> | null = first; outcome !== null; ) {
+    for (let outcome: Outcome<unknown> | null = first; outcome !== null;) {
       let step: IteratorResult<(done: Done<unknown>) => void, T>;
       try {
         step = outcome.ok ? task.next(outcome.value) : task.throw(outcome.error);

@@ -118,7 +118,7 @@ class Comparator {
     if (keysMax === undefined) return this.#compareKeys(after, upTo);
     const next = (from: string | null): Promise<DigestReply> =>
       this.#ask(this.#first, { after: from, upTo, ends: [], keysMax, details: false });
-    for (let from = after, page = next(from); ; ) {
+    for (let from = after, page = next(from); ;) {
       const { ranges } = await page;
       const end = ranges.at(-1)?.end ?? null;
       const isLast = end === upTo;
@@ -178,7 +178,7 @@ class Comparator {
 
   /** Compares the keys of a range one by one. */
   async #compareKeys(after: string | null, upTo: string | null): Promise<Difference | null> {
-    for (let from = after; ; ) {
+    for (let from = after; ;) {
       const replies = await this.#askAll(from, upTo);
       const end = replies.map(({ ranges }) => ranges.at(-1)?.end ?? null).reduce(lower);
       const keys = new Set(

@@ -127,7 +127,7 @@ export class EndpointPool implements Route {
     const retryWindowMs = options.isWrite === true ? this.#retryWindowMs : undefined;
     const routing = new Routing(this.endpoints, options, retryWindowMs, isAllowed);
     try {
-      for (let step = routing.round(time); ; ) {
+      for (let step = routing.round(time); ;) {
         if (step.kind === 'reply') return step.reply;
         if (step.kind === 'fail') throw step.error;
         if (this.#closed) throw closed();

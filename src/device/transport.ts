@@ -184,7 +184,7 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch, deflate: De
       let sent = 0;
       let isSending = false;
       const send = async (): Promise<void> => {
-        for (isSending = true; queue.length > 0 && !isClosed; ) {
+        for (isSending = true; queue.length > 0 && !isClosed;) {
           const channel = `${id} ${sent} ${PACKED}`;
           const lines = takeRequest(queue).map((text) => (packing.hasUnpacked ? packing.packLine(text) : text));
           sent += lines.length;

@@ -716,7 +716,7 @@ export class SegmentReader {
       return false;
     }
     const last = this.#bytes.length - GROUP_HEADER_BYTES;
-    for (let offset = this.#bytes.indexOf(BEGIN, group + 1); offset !== -1 && offset <= last; ) {
+    for (let offset = this.#bytes.indexOf(BEGIN, group + 1); offset !== -1 && offset <= last;) {
       if (this.#groupHeader(offset) !== undefined) return false;
       offset = this.#bytes.indexOf(BEGIN, offset + 1);
     }

@@ -30,7 +30,7 @@ export async function* chunksOf(
   let entries = 0;
   let lastKey = '';
   let undumpedExpiries = 0;
-  for (let rest: Scan<Uint8Array> | null = scan; rest !== null; ) {
+  for (let rest: Scan<Uint8Array> | null = scan; rest !== null;) {
     const current: Scan<Uint8Array> = rest;
     rest = null;
     try {

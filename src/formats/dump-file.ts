@@ -58,7 +58,7 @@ export class DumpFile {
 
   write(text: string): void {
     const chunk = Buffer.from(text);
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const written = trying(this.#path, () => writeSync(this.#descriptor, chunk, at, chunk.length - at, this.bytes));
       at += written;
       this.bytes += written;

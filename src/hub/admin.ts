@@ -117,8 +117,8 @@ export async function removeSite(engine: Engine, name: string): Promise<void> {
 /** Tries again to store the rows that were set aside. Returns the number of those that still are. */
 export async function retryRows(engine: Engine, name: string): Promise<number> {
   await siteNamed(engine, name);
-  for (let after: string | null = ''; after !== null; ) after = await engine.retry(name, after);
-  for (let after: string | null = ''; after !== null; ) after = await engine.retryArchive(name, after);
+  for (let after: string | null = ''; after !== null;) after = await engine.retry(name, after);
+  for (let after: string | null = ''; after !== null;) after = await engine.retryArchive(name, after);
   return (await engine.rejections()).find(({ site }) => site === name)?.count ?? 0;
 }
 
@@ -140,7 +140,7 @@ export async function* keysUnder(engine: Engine, site: string, prefix: string): 
 }
 
 async function* storedKeysUnder(engine: Engine, site: string, prefix: string): AsyncGenerator<KeyCount> {
-  for (let after: string | null = ''; after !== null; ) {
+  for (let after: string | null = ''; after !== null;) {
     const { keys, next } = await engine.keysUnder(site, prefix, after);
     yield* keys;
     after = next;

@@ -139,9 +139,7 @@ export interface Failure {
 
 /** What a worker sends: the outcome of the call, or at any time a notice that one of the site's feeds has grown. */
 export type Response =
-  | { readonly reply: Replies[keyof Replies] }
-  | { readonly error: Failure }
-  | { readonly wake: true };
+  { readonly reply: Replies[keyof Replies] } | { readonly error: Failure } | { readonly wake: true };
 
 export interface Message<Head> {
   readonly head: Head;

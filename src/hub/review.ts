@@ -40,7 +40,7 @@ export async function* barredWrites(engine: Engine, site: Site): AsyncGenerator<
   if (excesses.size === 0) return;
   const isBarred = ({ origin, acceptTime }: AcceptStamp): boolean =>
     acceptTime > (excesses.get(origin)?.upTo ?? Number.POSITIVE_INFINITY);
-  for (let rows = await engine.states(site.name, ''); rows.length > 0; ) {
+  for (let rows = await engine.states(site.name, ''); rows.length > 0;) {
     for (const row of rows.map(unwrapped).filter(({ key }) => !isReservedKey(key))) {
       const [last] = stampsIn(row)
         .filter(isBarred)

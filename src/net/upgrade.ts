@@ -3,8 +3,8 @@ import type { Duplex } from 'node:stream';
 
 /*
  * `curl --http2` and Java's HTTP client offer an upgrade to HTTP/2 with ordinary requests. A server with an `upgrade`
- * listener must decline the offer, and serve the request. That takes both functions below: `limitUpgrades` where Node.js
- * asks before it upgrades (from 22.21 and 24.9), and `serveWithoutUpgrade` in the listener for earlier versions.
+ * listener must decline the offer, and serve the request. `limitUpgrades` does that before the upgrade.
+ * `serveWithoutUpgrade` is the listener's fallback, for another runtime, or a program that has replaced the rule.
  */
 
 type UpgradeRule = (request: IncomingMessage) => boolean;
@@ -35,7 +35,7 @@ export function limitUpgrades(
 
 /**
  * Serves an upgrade request as an ordinary one, as a server without an upgrade listener does. The server emits the
- * socket as a new connection. From Node.js 26 this would lose the body, which the server has begun to parse.
+ * socket as a new connection. In Node.js this loses the body, which the server has begun to parse.
  */
 export function serveWithoutUpgrade(server: Server, request: IncomingMessage, socket: Duplex, head: Buffer): true {
   const { method, url, httpVersion, rawHeaders } = request;

@@ -33,6 +33,14 @@ export function resolve(_folder: string, path: string): string {
   return path;
 }
 
+/** The option parser measures its help with this. A page's help has no colours. */
+export function stripVTControlCharacters(text: string): string {
+  return text;
+}
+
+/** The option parser imports whole modules for files and processes, and needs nothing of them to parse. */
+export default {};
+
 function absent(): never {
   throw new Error('a page has no files and no processes');
 }

@@ -17,12 +17,7 @@ const NODE = Number.parseInt(process.versions.node, 10);
  * and V8 then discards much of the code that it has optimized. A replica without peers has less to compile, and the
  * delay would cost it more than it saves.
  */
-const DELAYING_FLAGS = NODE === 24 ? ['--invocation-count-for-turbofan=30000'] : [];
-/**
- * Node.js 20 has no Maglev, so only the replicas of a master delay optimization there. They all compile at once, and
- * would spend a third of their first 20,000 operations on it.
- */
-const MASTERED_FLAGS = NODE === 20 ? ['--interrupt-budget=500000'] : [];
+const DELAYING_FLAGS = NODE === 26 ? ['--invocation-count-for-turbofan=30000'] : [];
 
 /** The maximum memory use, including buffers, at which a heap counts as small. */
 const SMALL_BYTES = 256 * 1024 * 1024;
@@ -38,7 +33,7 @@ const POLL_MS = 1_000;
  */
 export function tuneEngine(hasMaster: boolean, budget: number | undefined, hasPeers = false): void {
   limitYoungGeneration(budget);
-  const flags = [...FLAGS, ...(hasMaster || hasPeers ? DELAYING_FLAGS : []), ...(hasMaster ? MASTERED_FLAGS : [])];
+  const flags = [...FLAGS, ...(hasMaster || hasPeers ? DELAYING_FLAGS : [])];
   for (const flag of flags) setFlagsFromString(flag);
   const setGrowth = flagSetter('--heap-growing-percent', 0);
   setInterval(() => {

@@ -5,15 +5,7 @@ import type { LogLevel } from './log.js';
 
 /** The options of a replica that its server derives or supplies. */
 type Supplied =
-  | 'listen'
-  | 'peers'
-  | 'tls'
-  | 'hasMaster'
-  | 'blockingAnswersMax'
-  | 'procedures'
-  | 'log'
-  | 'metrics'
-  | 'onShutdown';
+  'listen' | 'peers' | 'tls' | 'hasMaster' | 'blockingAnswersMax' | 'procedures' | 'log' | 'metrics' | 'onShutdown';
 
 export interface ServerOptions extends Omit<ReplicaOptions, Supplied> {
   readonly host: string;

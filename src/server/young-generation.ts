@@ -8,13 +8,12 @@ import { scaled } from './memory-budget.js';
  */
 
 const MIB = 1024 * 1024;
-/** The capacity of each half with a full budget. It is V8's own limit up to Node.js 22. Node.js 24 allows 64 MiB. */
+/** The capacity of each half with a full budget. V8 itself allows more. */
 const SEMI_SPACE_BYTES = 16 * MIB;
 /** Bun and Deno only claim a version of Node.js. */
-const IS_RECENT =
-  Number.parseInt(process.versions.node, 10) > 22 && !('bun' in process.versions || 'deno' in process.versions);
-/** A recent V8 exceeds the capacity while a full collection marks the heap, so the rest is left for that. */
-const RECENT_SHARE = 0.75;
+const IS_NODE = !('bun' in process.versions || 'deno' in process.versions);
+/** The V8 of Node.js exceeds the capacity while a full collection marks the heap, so the rest is left for that. */
+const USABLE_SHARE = 0.75;
 const PAGE_BYTES = 256 * 1024;
 /** The generation grows when this many collections occur within BUSY_MS. V8 shrinks it when the process is idle. */
 const BUSY_COLLECTIONS = 8;
@@ -56,10 +55,10 @@ export async function withoutYoungGrowth<T>(budget: number | undefined, action: 
 /** The capacity that each half may reach. Undefined if a full budget leaves that to V8, or to the user's flag. */
 function limitOf(budget: number | undefined): number | undefined {
   const bytes = Math.ceil(scaled(SEMI_SPACE_BYTES, budget) / MIB) * MIB;
-  const share = IS_RECENT ? RECENT_SHARE * bytes : bytes;
+  const share = IS_NODE ? USABLE_SHARE * bytes : bytes;
   if (bytes < SEMI_SPACE_BYTES) return share;
   const isChosen = /--max[-_]semi[-_]space[-_]size/.test(`${process.execArgv} ${process.env['NODE_OPTIONS']}`);
-  return IS_RECENT && !isChosen ? share : undefined;
+  return IS_NODE && !isChosen ? share : undefined;
 }
 
 /** Multiplies the capacity once. V8 grows it when more than its capacity has survived. Returns false if it did not. */

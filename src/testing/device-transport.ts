@@ -83,6 +83,11 @@ export function fetchInMemory(
 
 type SizedResponse = ContentResponse & { readonly bytes: number };
 
+/** `@types/node` lacks this documented form of `Duplex.from`. */
+function joined(readable: PassThrough, writable: PassThrough): Duplex {
+  return Duplex.from({ readable, writable } as unknown as Duplex);
+}
+
 /** Passes a request through a real HTTP client and server, joined by streams instead of sockets. */
 function exchange(
   endpoint: WebEndpoint,
@@ -91,9 +96,9 @@ function exchange(
 ): Promise<SizedResponse> {
   const [up, down] = [new PassThrough(), new PassThrough()];
   // An endpoint without access rules serves only its own machine.
-  const accepted = Object.assign(Duplex.from({ readable: up, writable: down }), { remoteAddress: '127.0.0.1' });
+  const accepted = Object.assign(joined(up, down), { remoteAddress: '127.0.0.1' });
   createServer((incoming, response) => endpoint.request(incoming, response)).emit('connection', accepted);
-  const createConnection = (): Duplex => Duplex.from({ readable: down, writable: up });
+  const createConnection = (): Duplex => joined(down, up);
   return new Promise((resolve, reject) => {
     const options = { method, headers, path: endpoint.prefix + path.slice(1), createConnection };
     const sent = sendRequest(options, (response) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/byte-codec.js';
 
@@ -8,8 +8,8 @@ function varint(value: bigint): number[] {
   return value < 0x80n ? [Number(value)] : [Number(value & 0x7fn) + 0x80, ...varint(value >> 7n)];
 }
 
-test('numbers and times of every size keep their encoding, and are read back', () => {
-  for (const value of [...EDGES, Number.MAX_SAFE_INTEGER, ...fc.sample(fc.maxSafeNat(), 500)]) {
+test('numbers and times of every size keep their encoding, and are read back', async () => {
+  for (const value of [...EDGES, Number.MAX_SAFE_INTEGER, ...(await fc.sample(fc.maxSafeNat(), { numRuns: 500 }))]) {
     const writer = new ByteWriter();
     writer.number(value);
     writer.time(value);
@@ -29,12 +29,12 @@ test('a number is not read beyond the end of its range', () => {
   }
 });
 
-test('short and long strings are read back, in ASCII or not', () => {
+test('short and long strings are read back, in ASCII or not', async () => {
   const text = fc.oneof(
     fc.string({ maxLength: 40, size: 'max' }),
     fc.string({ unit: fc.constantFrom('a', 'é', '😀') }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(text), (texts) => {
       const writer = new ByteWriter();
       for (const each of texts) writer.text(each);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { utf8Length } from '../../src/base/byte-codec.js';
 import { checkId, checkKey, checkValue } from '../../src/base/checks.js';
@@ -26,8 +26,8 @@ describe('limits', () => {
     expect(checkValue(new Uint8Array(1024 * 1024 + 1))?.message).toMatch('1,048,577 bytes');
   });
 
-  test('lengths are those of the UTF-8 form', () => {
-    fc.assert(
+  test('lengths are those of the UTF-8 form', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (text) => {
         expect(utf8Length(text)).toBe(Buffer.byteLength(text));
       }),

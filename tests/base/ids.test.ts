@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   compareIds,
@@ -28,9 +28,9 @@ describe('ids', () => {
     expect(compareOrigins(originOf('9' as ReplicaId, 5), originOf('10' as ReplicaId, 1))).toBeLessThan(0);
   });
 
-  test('keys compare as their UTF-8 bytes do', () => {
+  test('keys compare as their UTF-8 bytes do', async () => {
     const key = fc.string({ unit: 'binary' });
-    fc.assert(
+    await fc.assert(
       fc.property(key, key, (a, b) => {
         expect(Math.sign(compareKeys(a, b))).toBe(Buffer.compare(Buffer.from(a), Buffer.from(b)));
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { afterSpace, compactJson, depthOf, endOfString, endOfValue, tokensOf } from '../../src/base/json-scanner.js';
 
@@ -21,7 +21,7 @@ function tokens(it) {
   return isNested(it) ? ['{', ...Object.entries(it).flat().flatMap(tokens), '}'] : [JSON.stringify(it)];
 }
 
-test('the scanner agrees with the structure of any value, in any layout', () => {
+test('the scanner agrees with the structure of any value, in any layout', async () => {
   const agrees = (it, indent, rest) => {
     const json = JSON.stringify(it, null, indent);
     const element = `[ \r\n${json}${rest}`;
@@ -30,7 +30,7 @@ test('the scanner agrees with the structure of any value, in any layout', () => 
     expect(depthOf(json)).toBe(depth(it));
     expect(tokensOf(json)).toEqual(tokens(it));
   };
-  fc.assert(fc.property(value, fc.constantFrom('', ' ', '\t'), fc.constantFrom(']', ' ]', ',"]"]'), agrees));
+  await fc.assert(fc.property(value, fc.constantFrom('', ' ', '\t'), fc.constantFrom(']', ' ]', ',"]"]'), agrees));
 });
 
 test('a string ends at the first quote that is not escaped', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/byte-codec.js';
 import { BinaryWriter } from '../../src/net/thrift.js';
@@ -9,8 +9,8 @@ const texts = fc
   .tuple(fc.constantFrom(0, 127, 999, 1_000, 16_384, 20_000, 100_000), fc.string({ unit: 'grapheme', maxLength: 3 }))
   .map(([length, end]) => `${'a'.repeat(length)}${end}`);
 
-test('strings of any length round-trip', () => {
-  fc.assert(
+test('strings of any length round-trip', async () => {
+  await fc.assert(
     fc.property(fc.array(texts, { maxLength: 4 }), (all) => {
       const writer = new ByteWriter();
       for (const text of all) writer.text(text);
@@ -21,8 +21,8 @@ test('strings of any length round-trip', () => {
   );
 });
 
-test('a long string is encoded whole, or rejected if it has no UTF-8 form', () => {
-  fc.assert(
+test('a long string is encoded whole, or rejected if it has no UTF-8 form', async () => {
+  await fc.assert(
     fc.property(texts, (text) => {
       const writer = new BinaryWriter(1_000_000);
       writer.begin(HEAD, 1);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/byte-codec.js';
 import type { Origin } from '../../src/base/ids.js';
@@ -29,12 +29,12 @@ function decode(bytes: Uint8Array): Summary {
   );
 }
 
-test('a summary decodes to what was encoded', () => {
-  fc.assert(fc.property(summaries, (summary) => void expect(decode(encode(summary))).toEqual(summary)));
+test('a summary decodes to what was encoded', async () => {
+  await fc.assert(fc.property(summaries, (summary) => void expect(decode(encode(summary))).toEqual(summary)));
 });
 
-test('a summary that is truncated at any byte is refused', () => {
-  fc.assert(
+test('a summary that is truncated at any byte is refused', async () => {
+  await fc.assert(
     fc.property(summaries, (summary) => {
       const bytes = encode(summary);
       for (let end = 0; end < bytes.length; end++) expect(() => decode(bytes.subarray(0, end))).toThrow(RangeError);
@@ -58,8 +58,8 @@ test.each([
   expect(() => decode(writer.take())).toThrow(RangeError);
 });
 
-test('a corrupt summary is refused, or decodes to one that can be encoded again', () => {
-  fc.assert(
+test('a corrupt summary is refused, or decodes to one that can be encoded again', async () => {
+  await fc.assert(
     fc.property(summaries, fc.nat(), fc.nat({ max: 255 }), (summary, at, byte) => {
       const bytes = encode(summary);
       let decoded: Summary;

@@ -112,7 +112,8 @@ onlyLong('a killed dump resumes where it stopped', async () => {
   await run(['load', '--at', at], { input });
   const progress = join(cwd, 'all.jsonl.part.progress');
   const dumping = start(['dump', 'all.jsonl', '--at', at], { cwd });
-  while (!existsSync(progress) && dumping.exitCode === null) await new Promise((resolve) => setTimeout(resolve, 5));
+  while (!existsSync(progress) && dumping.nodeChildProcess.exitCode === null)
+    await new Promise((resolve) => setTimeout(resolve, 5));
   dumping.kill('SIGKILL');
   await dumping;
   const wasCut = !existsSync(join(cwd, 'all.jsonl'));

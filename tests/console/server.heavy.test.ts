@@ -66,7 +66,7 @@ test('pages list each key or folder once, and values have their kind', async () 
   const call = await caller(url);
   const listed = async (prefix, folders, reverse = false) => {
     const all = [];
-    for (let from = ''; from !== null; ) {
+    for (let from = ''; from !== null;) {
       const listing = { at: 's', prefix, from, folders, reverse };
       const { rows, next } = await call('keys', listing);
       if (next !== null) {

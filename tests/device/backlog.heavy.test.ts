@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { json } from '../../src/client/session/json-codec.js';
 import { Outbox } from '../../src/device/core/outbox.js';
@@ -172,7 +172,7 @@ describe('beside many problems', () => {
         expect(tab.problems.map(({ id }) => id)).toEqual(expected);
       }
     };
-    await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 12 }), agree), { numRuns: 30 });
+    await fc.assert(fc.property(fc.array(step, { maxLength: 12 }), agree), { numRuns: 30 });
   });
 });
 
@@ -201,7 +201,7 @@ describe('a write', () => {
     expect(await sold.get('sold')).toBe(10);
   });
 
-  test('is previewed as a replay of all pending writes would show it', () => {
+  test('is previewed as a replay of all pending writes would show it', async () => {
     const operation = fc.oneof(
       fc.record({ kind: fc.constant('append'), value: fc.constantFrom('a', 'b', 'c') }),
       fc.record({ kind: fc.constantFrom('put', 'putIfAbsent'), value: fc.constantFrom('x', 'y') }),
@@ -237,7 +237,7 @@ describe('a write', () => {
         expect(shown && new TextDecoder().decode(shown.value)).toBe(pending.reduce(applied, entry?.[1]));
       }
     };
-    fc.assert(fc.property(fc.array(fc.tuple(kind, operation, fc.boolean()), { size: 'large' }), agrees), {
+    await fc.assert(fc.property(fc.array(fc.tuple(kind, operation, fc.boolean()), { size: 'large' }), agrees), {
       numRuns: 300,
     });
   });

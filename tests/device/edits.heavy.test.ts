@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { json } from '../../src/client/session/json-codec.js';
 import { editOf } from '../../src/device/protocol/edits.js';
@@ -10,13 +10,13 @@ const writeOf = (number, value) => {
 };
 const parsed = (writes) => parseMessage(JSON.stringify({ type: 'push', after: [0, 0], heard: 0, writes })).writes;
 
-test('a server restores the write that an edit describes, also within a surrogate pair', () => {
+test('a server restores the write that an edit describes, also within a surrogate pair', async () => {
   const text = fc.array(fc.constantFrom('a', 'b', '😀', '😁', '"')).map((all) => all.join(''));
   const restores = (before, after) => {
     const writes = [writeOf(1, before), writeOf(2, after)];
     expect(parsed([writes[0], editOf(...writes)])).toEqual(writes);
   };
-  fc.assert(fc.property(text, text, restores));
+  await fc.assert(fc.property(text, text, restores));
 });
 
 test.each([

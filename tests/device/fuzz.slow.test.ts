@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseMessage } from '../../src/device/service/parse.js';
 import { cases } from '../support/length.js';
@@ -119,11 +119,11 @@ function outcomeOf(text) {
   }
 }
 
-test('the parser returns a message or a protocol error for any text', () => {
+test('the parser returns a message or a protocol error for any text', async () => {
   const valid = conversation('e'.repeat(24));
   expect(valid.map((message) => outcomeOf(JSON.stringify(message)))).toEqual(valid.map(({ type }) => type));
   const expected = new Set([...valid.map(({ type }) => type), 'ERR_PROTOCOL', 'ERR_VERSION_MISMATCH']);
-  fc.assert(
+  await fc.assert(
     fc.property(mutations, position, fc.string({ unit: 'binary', maxLength: 3 }), (changes, at, noise) => {
       for (const text of mutated(valid, changes)) {
         const spliced = text.slice(0, at % text.length) + noise + text.slice((at % text.length) + 1);
@@ -147,7 +147,7 @@ test('a mutated connection applies whole writes or none, within its permissions,
   let runs = 0;
   const outcomes = new Set();
   await fc.assert(
-    fc.asyncProperty(mutations, async (changes) => {
+    fc.property(mutations, async (changes) => {
       const device = `${++runs}`.padStart(24, '0');
       const valid = conversation(device);
       const texts = mutated(valid, changes);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { BaristaError } from '../../src/base/errors.js';
 import { json } from '../../src/client/session/json-codec.js';
@@ -222,7 +222,7 @@ describe('a stored index', () => {
     timeout: 1_800_000,
   }, async () => {
     const check = async (queries, steps, seed) => {
-      const orders = fc.sample(value, { seed, numRuns: 97 });
+      const orders = await fc.sample(value, { seed, numRuns: 97 });
       const { world, server, start } = await shop((i) => orders[i % 97]);
       let tabs = [];
       const restart = async () => {
@@ -271,7 +271,7 @@ describe('a stored index', () => {
       { minLength: 2, maxLength: 3 },
     );
     const steps = fc.array(step, { minLength: 12, maxLength: 20 });
-    await fc.assert(fc.asyncProperty(queries, steps, fc.nat(), check), {
+    await fc.assert(fc.property(queries, steps, fc.nat(), check), {
       numRuns: isLong ? 10 : 3,
       endOnFailure: true,
     });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { BaristaError } from '../../src/base/errors.js';
 import { fail, succeed } from '../../src/base/outcome.js';
@@ -170,7 +170,7 @@ describe('a device', () => {
       { requiredKeys: [] },
     );
     await fc.assert(
-      fc.asyncProperty(options, async ({ ...range }) => {
+      fc.property(options, async ({ ...range }) => {
         const keys = all.filter((key) => key >= (range.from ?? '') && key < (range.before ?? 'z'));
         const scanned = await orders.scan(range).toArray();
         expect(scanned.map(({ key }) => key)).toEqual((range.reverse ? keys.reverse() : keys).slice(0, range.limit));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { readEntries } from '../../src/formats/entry-reader.js';
 import { entryText, headerText } from '../../src/formats/entry-text.js';
@@ -64,9 +64,9 @@ describe('JSON documents', () => {
     expect(await read('{"key":"k","value":"v"}', form)).toEqual([expect.stringMatching(/^ERR_SYNTAX line 1/)]);
   });
 
-  test('preserve any content', () =>
-    fc.assert(
-      fc.asyncProperty(fc.array(fc.jsonValue({ stringUnit: 'binary' })), async (value) => {
+  test('preserve any content', async () =>
+    await fc.assert(
+      fc.property(fc.array(fc.jsonValue({ stringUnit: 'binary' })), async (value) => {
         const line = JSON.stringify({ before: value, value, key: 'k' }, null, '\t').replaceAll('\n', ' ');
         expect(await read(line)).toEqual([['k', JSON.stringify(value)]]);
       }),
@@ -206,7 +206,7 @@ test('any entries round-trip', async () => {
   );
   const form = fc.record({ format: fc.constantFrom('jsonl', 'csv'), separator: fc.constantFrom(',', ';', '\t', '|') });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(entry, { maxLength: 20 }),
       form,
       fc.integer({ min: 1, max: 50 }),

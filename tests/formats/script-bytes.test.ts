@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LINE_BYTES_MAX, ScriptBytes } from '../../src/formats/script-bytes.js';
 
@@ -38,7 +38,7 @@ describe('the bytes of a script', () => {
 
   it('yield the same lines however they are chunked', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.string({ unit: 'grapheme' })), fc.array(fc.nat(200)), async (texts, cuts) => {
+      fc.property(fc.array(fc.string({ unit: 'grapheme' })), fc.array(fc.nat(200)), async (texts, cuts) => {
         const lines = texts.map((text) => text.replaceAll('\n', ' '));
         const all = bytes(lines.map((line) => `${line}\n`).join(''));
         const places = [0, ...cuts.filter((cut) => cut < all.length).sort((a, b) => a - b), all.length];

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { deflateRawSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { MESSAGE_BYTES_MAX, SITE_CONNECTIONS_MAX } from '../../src/hub/limits.js';
@@ -36,7 +36,7 @@ test.each([
   expect(workerUrlsOf({ workers: [worker], token: 't', ca }, false).map(String)).toEqual([url]);
 });
 
-test('a damaged message is either valid or rejected as malformed', () => {
+test('a damaged message is either valid or rejected as malformed', async () => {
   const valid = encodeMessage(commitAfter('page'), [row('a'), row('b', { value: null }), row('c', { expires: 5 })]);
   const edits = fc.array(fc.tuple(fc.nat(valid.length - 1), fc.nat(255)), { maxLength: 3 });
   const check = (changes, length) => {
@@ -48,7 +48,7 @@ test('a damaged message is either valid or rejected as malformed', () => {
       return error.code === 'ERR_PROTOCOL';
     }
   };
-  fc.assert(fc.property(edits, fc.nat(2 * valid.length), check), { numRuns: 1_000 });
+  await fc.assert(fc.property(edits, fc.nat(2 * valid.length), check), { numRuns: 1_000 });
 });
 
 describe.skipIf(MISSING !== null)('access to a hub', () => {

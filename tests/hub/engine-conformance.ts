@@ -126,7 +126,7 @@ export function runEngineConformance(database) {
   }
 
   async function sweep(site) {
-    for (let after = ''; after !== null; ) after = await engine.sweep(site, after);
+    for (let after = ''; after !== null;) after = await engine.sweep(site, after);
   }
 
   const allEntries = (feed, after = 0) => allPages((last) => engine.feed(feed, last?.seq ?? after));
@@ -304,7 +304,7 @@ export function runEngineConformance(database) {
     const allow = await database.refuseArchive(url, site);
     await commit(site, [row('d', 'bad')], { copy: 2, isWhole: true });
     for (const _ of ['first', 'repeated'])
-      for (let after = ''; after !== null; ) after = await engine.sweep(site, after);
+      for (let after = ''; after !== null;) after = await engine.sweep(site, after);
     expect(await contentOf(site)).toEqual({ a: 'bad', c: 'bad', d: 'bad' });
     expect(await rejectedOf(site)).toEqual(['a null', 'c null']);
 
@@ -699,7 +699,7 @@ export function runEngineConformance(database) {
       isWriting = false;
     });
     const read = new Map();
-    for (let [after, isLast] = [0, false]; !isLast; ) {
+    for (let [after, isLast] = [0, false]; !isLast;) {
       isLast = !isWriting;
       for (const { key, value, seq } of await allEntries('busy', after)) [after] = [seq, read.set(key, `${value}`)];
     }

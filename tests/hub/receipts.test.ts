@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Receipt } from '../../src/hub/engine.js';
 import { RECEIPTS_MAX } from '../../src/hub/limits.js';
@@ -13,9 +13,9 @@ function receiptsOf(times: readonly number[]): readonly Receipt[] {
   return kept;
 }
 
-test('receipts never date a write earlier than it arrived, and forget none', () => {
+test('receipts never date a write earlier than it arrived, and forget none', async () => {
   const pauses = fc.array(fc.nat(48 * HOUR), { minLength: 2, maxLength: 120, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(pauses, (some) => {
       let now = 0;
       const times = some.map((pause) => (now += pause));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { isStorableJson } from '../../src/hub/engines/json.js';
 import { isSimpleJson } from '../../src/hub/engines/simple-json.js';
@@ -18,12 +18,12 @@ test.each(['', '-', '01', '1.', '[1,]', '{"a"}', '{1:1}', '[}', '"\\', '"\\u0000
   (text) => expect(isSimple(text)).toBe(false),
 );
 
-test('the fast path accepts only storable JSON', () => {
+test('the fast path accepts only storable JSON', async () => {
   const edited = fc
     .tuple(fc.json({ maxDepth: 2 }), fc.nat(), fc.nat(2), fc.constantFrom(...PIECES))
     .map(([json, at, cut, piece]) => json.slice(0, at % json.length) + piece + json.slice((at % json.length) + cut));
   const joined = fc.array(fc.constantFrom(...PIECES), { maxLength: 6 }).map((pieces) => pieces.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(edited, joined), (text) => !isSimple(text) || isStorableJson(text)),
     { numRuns: 5_000 },
   );

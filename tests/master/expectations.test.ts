@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { asArgument, meets } from '../../master/parsing/expect-line.js';
 import { printable } from '../../src/base/printable.js';
@@ -48,9 +48,9 @@ describe('expect', () => {
     expect(await outcome(lines.join('\n'))).toEqual([`${4 + 3 * 1_501}: ERR_EXPECT`, 'exit 1']);
   });
 
-  test('can be written for any output, and then accepts nothing else', () => {
+  test('can be written for any output, and then accepts nothing else', async () => {
     const line = fc.string({ unit: fc.constantFrom(...' #"\'\\\na:\u00a0é'), minLength: 1 }).map(printable);
-    fc.assert(
+    await fc.assert(
       fc.property(line, fc.nat(), (actual, cut) => {
         const text = `expect ${asArgument(actual)}`;
         expect(meets(text, actual)).toBe(true);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { restAt } from '../../master/commands/commands.js';
 import { lexLine } from '../../master/parsing/script.js';
@@ -68,10 +68,10 @@ describe('a line of a script', () => {
     expect(messageOf(line)).toBe(message);
   });
 
-  it('gives back any words that were written as JSON, with any white space between', () => {
+  it('gives back any words that were written as JSON, with any white space between', async () => {
     const word = fc.string({ unit: 'grapheme' });
     const space = fc.constantFrom(' ', '\t', '\u00a0', ' \u2028 ');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(word), space, (words, between) => {
         const line = ['get', ...words.map((text) => JSON.stringify(text))].join(between);
         expect(lex(line)).toEqual(['get', ...words]);
@@ -79,10 +79,10 @@ describe('a line of a script', () => {
     );
   });
 
-  it('either has words or is refused, whatever it holds', () => {
+  it('either has words or is refused, whatever it holds', async () => {
     const units = fc.array(fc.oneof(fc.constantFrom(0x20, 0x22, 0x23, 0x27, 0x5c, 0x75), fc.nat(0xffff)));
     const text = units.map((codes) => String.fromCharCode(...codes));
-    fc.assert(fc.property(text, (line) => void messageOf(line)));
-    fc.assert(fc.property(text, (line) => void messageOf(`put c k ${line}`)));
+    await fc.assert(fc.property(text, (line) => void messageOf(line)));
+    await fc.assert(fc.property(text, (line) => void messageOf(`put c k ${line}`)));
   });
 });

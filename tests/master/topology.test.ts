@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Topology } from '../../master/cluster/topology.js';
 
@@ -49,9 +49,9 @@ describe('a topology', () => {
     expect(chain.sweep()).toHaveLength(50);
   });
 
-  test('a sweep replicates everything everywhere, with two pulls per replica, in any topology', () => {
+  test('a sweep replicates everything everywhere, with two pulls per replica, in any topology', async () => {
     const links = fc.array(fc.tuple(fc.nat(11), fc.nat(11)), { minLength: 1, maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(links, (pairs) => {
         const topology = topologyOf(...pairs.filter(([a, b]) => a !== b).map(([a, b]) => [`${a}`, `${b}`] as const));
         for (const part of topology.parts(topology.ids)) {

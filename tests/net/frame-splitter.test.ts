@@ -1,17 +1,17 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { FrameSplitter } from '../../src/net/frames.js';
 import { BinaryReader } from '../../src/net/thrift.js';
 import { frame } from '../rpc/wire.js';
 
-test('frames come out whole and in order, however the stream is chunked', () => {
+test('frames come out whole and in order, however the stream is chunked', async () => {
   const payload = fc.oneof(
     fc.uint8Array({ maxLength: 20 }),
     fc.constantFrom(4096, 5000, 70_000).map((length) => new Uint8Array(length).fill(7)),
   );
   // Repeated from the start until the stream is used up.
   const cuts = fc.array(fc.constantFrom(1, 2, 3, 4, 5, 100, 3000, 10_000, 65_536), { minLength: 1, maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(payload, { maxLength: 8 }), cuts, (payloads, lengths) => {
       const stream = Buffer.concat(payloads.map((bytes) => frame(bytes)));
       const splitter = new FrameSplitter(100_000);

@@ -9,7 +9,7 @@ function nearLink() {
   const speed = new LinkSpeed({ now: () => time.now, idle: () => time.idle });
   speed.isNear = true;
   const carry = (direction: 'down' | 'up', bytesPerMs: number, idlePart = 1): void => {
-    for (const end = time.now + 2_000; time.now < end; ) {
+    for (const end = time.now + 2_000; time.now < end;) {
       const sentAt = time.now;
       for (let part = 1; part <= 16; part++) {
         time.now += BATCH_BYTES / 16 / bytesPerMs;

@@ -1,12 +1,12 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PrefixSplitter } from '../../src/net/prefix-splitter.js';
 
 const framed = (message) => Buffer.concat([Buffer.of(0, message.length), message]);
 
-test('the messages are the same however the stream is chunked', () => {
+test('the messages are the same however the stream is chunked', async () => {
   const messages = fc.array(fc.uint8Array({ maxLength: 20 }).map((bytes) => Buffer.from(bytes)));
-  fc.assert(
+  await fc.assert(
     fc.property(messages, fc.array(fc.nat(30)), (sent, sizes) => {
       const splitter = new PrefixSplitter(2, (prefix) => prefix.readUInt16BE(0));
       let rest = Buffer.concat(sent.map(framed));

@@ -84,7 +84,7 @@ describe('calls that arrive faster than they can be served', () => {
   async function overwhelm(clientsCount: number, calls: number) {
     const service = memoryService({
       read: (_, done) => {
-        for (const until = performance.now() + 1; performance.now() < until; );
+        for (const until = performance.now() + 1; performance.now() < until;);
         done(succeed({ kind: 'absent' }));
       },
     });

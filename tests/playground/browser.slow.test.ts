@@ -162,7 +162,7 @@ describe.skipIf(!hasChromium)('the playground', () => {
     const { page, read } = await open('#lesson=1');
     const areChangesInView = () => {
       const seen = [];
-      for (const next = document.getElementById('next'); next.ariaDisabled !== 'true'; ) {
+      for (const next = document.getElementById('next'); next.ariaDisabled !== 'true';) {
         next.click();
         for (const item of document.querySelectorAll('#replicas .new')) {
           const { left, top, bottom } = item.getBoundingClientRect();

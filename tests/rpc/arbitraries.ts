@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { utf8Length } from '../../src/base/byte-codec.js';
 import { BaristaError, ERROR_CODES } from '../../src/base/errors.js';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { FieldError } from '../../src/net/field-error.js';
 import { nodeReply } from '../../src/rpc/group/group-codec.js';
@@ -11,8 +11,8 @@ import { decode, encode } from './wire.js';
 const RUNS = cases(60);
 
 describe('every message comes back as it was', () => {
-  test.each(MESSAGES)('$name', ({ codec, values }) => {
-    fc.assert(
+  test.each(MESSAGES)('$name', async ({ codec, values }) => {
+    await fc.assert(
       fc.property(values, (value) => {
         expect(decode(codec, encode(codec, value))).toEqual(value);
       }),
@@ -22,8 +22,8 @@ describe('every message comes back as it was', () => {
 });
 
 describe('the code that Thrift generates reads every message, and writes the same bytes', () => {
-  test.each(MESSAGES)('$name', ({ name, codec, values }) => {
-    fc.assert(
+  test.each(MESSAGES)('$name', async ({ name, codec, values }) => {
+    await fc.assert(
       fc.property(values, (value) => {
         const bytes = encode(codec, value);
         expect(stockEncode(stockDecode(name, bytes)).equals(bytes)).toBe(true);
@@ -34,8 +34,8 @@ describe('the code that Thrift generates reads every message, and writes the sam
 });
 
 describe('no truncated message decodes, and each fails with a coded error', () => {
-  test.each(MESSAGES)('$name', ({ codec, values }) => {
-    fc.assert(
+  test.each(MESSAGES)('$name', async ({ codec, values }) => {
+    await fc.assert(
       fc.property(values, (value) => {
         const bytes = encode(codec, value);
         const step = Math.max(1, Math.floor(bytes.length / 60));
@@ -51,9 +51,9 @@ describe('no truncated message decodes, and each fails with a coded error', () =
 });
 
 describe('arbitrary changes to a message give a value or a coded error, never anything else', () => {
-  test.each(MESSAGES)('$name', ({ codec, values }) => {
+  test.each(MESSAGES)('$name', async ({ codec, values }) => {
     const change = fc.record({ at: fc.nat(), byte: fc.nat({ max: 255 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(values, fc.array(change, { minLength: 1, maxLength: 4 }), (value, changes) => {
         const bytes = encode(codec, value);
         for (const { at, byte } of changes) bytes[at % bytes.length] = byte;

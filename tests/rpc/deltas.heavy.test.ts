@@ -1,5 +1,5 @@
 import { deflateRawSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ByteWriter } from '../../src/base/byte-codec.js';
 import { BaristaError } from '../../src/base/errors.js';
@@ -99,7 +99,7 @@ describe('deltas decode to the original', () => {
   });
 
   /** Sends each value from the server (true) or the client, and passes it with its decoded copy to `check`. */
-  function exchange<T>(codec: Codec<T>, values: fc.Arbitrary<T>, check: (decoded: T, sent: T) => void): void {
+  async function exchange<T>(codec: Codec<T>, values: fc.Arbitrary<T>, check: (decoded: T, sent: T) => void) {
     const property = fc.property(fc.array(fc.tuple(fc.boolean(), values), { minLength: 4 }), (messages) => {
       const [server, client] = [new Deltas('server'), new Deltas('client')];
       for (const [isReply, value] of messages) {
@@ -107,19 +107,19 @@ describe('deltas decode to the original', () => {
         check(readFrame(to, codec, frameOf(from, codec, value)), value);
       }
     });
-    fc.assert(property, { numRuns: 40 });
+    await fc.assert(property, { numRuns: 40 });
   }
 
-  test('vectors, whichever entries are added, removed, raised or lowered', () => {
+  test('vectors, whichever entries are added, removed, raised or lowered', async () => {
     const vector = fc
       .tuple(origins, fc.array(time, { minLength: 1 }))
       .map(([all, times]) => new VersionVector(all.map((origin, i) => [origin, times[i] ?? 0])));
-    exchange(list(versionVector), fc.array(vector, { maxLength: 12 }), (decoded, sent) =>
+    await exchange(list(versionVector), fc.array(vector, { maxLength: 12 }), (decoded, sent) =>
       expect(decoded).toEqual(sent),
     );
   });
 
-  test('reports', () => {
+  test('reports', async () => {
     const row = fc.record(
       { clock: time, held: time, view: time, edition: fc.nat() },
       { requiredKeys: ['clock', 'held', 'view'], noNullPrototype: true },
@@ -134,7 +134,7 @@ describe('deltas decode to the original', () => {
       new Map(attestations.map((one) => [one.origin, one])),
       retired.toSorted(),
     ];
-    exchange(reportCodec, reports, (decoded, sent) => expect(unordered(decoded)).toEqual(unordered(sent)));
+    await exchange(reportCodec, reports, (decoded, sent) => expect(unordered(decoded)).toEqual(unordered(sent)));
   });
 });
 
@@ -217,7 +217,7 @@ describe('a connection', () => {
   });
 
   test('sends only the changed attestations of 1,000 members', async () => {
-    const jitter = fc.sample(fc.noBias(fc.nat(10_000)), { seed: 1, numRuns: 4_000 });
+    const jitter = await fc.sample(fc.noBias(fc.nat(10_000)), { seed: 1, numRuns: 4_000 });
     /** Each member attests at its own moment of a round of 10 seconds. */
     const attestationOf = (i: number, round: number) => {
       const at = (k: number): number =>

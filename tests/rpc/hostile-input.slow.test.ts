@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { Address } from '../../src/base/address.js';
 import { WireType } from '../../src/base/thrift-types.js';
@@ -208,7 +208,7 @@ describe.each(CALLS)('a call of $name', ({ method, frame: whole }) => {
       byte: fc.nat({ max: 255 }),
     });
     await fc.assert(
-      fc.asyncProperty(fc.array(change, { minLength: 1, maxLength: 3 }), async (changes) => {
+      fc.property(fc.array(change, { minLength: 1, maxLength: 3 }), async (changes) => {
         const bytes = Buffer.from(whole);
         for (const { at, byte } of changes) bytes[at] = byte;
         await answerTo(bytes, method);

@@ -1,4 +1,4 @@
-import type fc from 'fast-check';
+import type * as fc from 'fast-check';
 import type { Codec } from '../../src/rpc/codec.js';
 import { failure } from '../../src/rpc/failure-codec.js';
 import * as admin from '../../src/rpc/kv/admin-codec.js';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { deflateRawSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type ClientId, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { succeed } from '../../src/base/outcome.js';
@@ -60,9 +60,9 @@ test('a repeated pull costs less than 150 bytes on a distant link', async () => 
   expect(link.carried.to + link.carried.from - before).toBeLessThan(150);
 });
 
-test('any sequence of frames is unpacked to the same messages', () => {
+test('any sequence of frames is unpacked to the same messages', async () => {
   const entry = fc.tuple(fc.string({ minLength: 1 }), fc.oneof(fc.string(), fc.constant('x'.repeat(70_000))));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(entry, { maxLength: 40, size: 'max' }), (entries) => {
       const [sent, received] = [new FrameHistory(), new FrameHistory()];
       const reader = new BinaryReader();

@@ -1,7 +1,8 @@
 import { deflateRawSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type ClientId, compareKeys, incarnationOf, type Origin, replicaIdOf } from '../../src/base/ids.js';
+import { seededRandom } from '../../src/base/random.js';
 import { stampOrder, type Write } from '../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import { FRAME_BYTES_MAX } from '../../src/net/limits.js';
@@ -100,8 +101,8 @@ const ORDERS = [
 describe.each(ORDERS)('writes in $order', ({ sort }) => {
   const writes = arbitrary.writes(40).map(sort);
 
-  test('come back as they were', () => {
-    fc.assert(
+  test('come back as they were', async () => {
+    await fc.assert(
       fc.property(writes, (writes) => {
         // The dates are in a field of their own.
         expect(readPackedWrites(pack(writes))).toEqual(writes.map(({ date: _, ...write }) => write));
@@ -110,8 +111,8 @@ describe.each(ORDERS)('writes in $order', ({ sort }) => {
     );
   });
 
-  test('come back as they were where they may be deflated', () => {
-    fc.assert(
+  test('come back as they were where they may be deflated', async () => {
+    await fc.assert(
       fc.property(writes, (writes) => {
         expect(decode(packedWrites, encodeDeflated(writes))).toEqual(writes);
       }),
@@ -119,8 +120,8 @@ describe.each(ORDERS)('writes in $order', ({ sort }) => {
     );
   });
 
-  test('are what the comment in barista.thrift says', () => {
-    fc.assert(
+  test('are what the comment in barista.thrift says', async () => {
+    await fc.assert(
       fc.property(writes, (writes) => {
         expect(unpack(pack(writes))).toEqual(writes.map(plain));
       }),
@@ -130,8 +131,8 @@ describe.each(ORDERS)('writes in $order', ({ sort }) => {
 });
 
 describe('packed writes that were corrupted', () => {
-  test('by truncation at any byte are refused', () => {
-    fc.assert(
+  test('by truncation at any byte are refused', async () => {
+    await fc.assert(
       fc.property(arbitrary.writes(5), (writes) => {
         const bytes = pack(writes);
         const step = Math.max(1, Math.floor(bytes.length / 500));
@@ -143,8 +144,8 @@ describe('packed writes that were corrupted', () => {
     );
   });
 
-  test('by bytes after their end are refused', () => {
-    fc.assert(
+  test('by bytes after their end are refused', async () => {
+    await fc.assert(
       fc.property(arbitrary.writes(5), fc.uint8Array({ minLength: 1, maxLength: 9 }), (writes, rest) => {
         const bytes = Buffer.concat([pack(writes), rest]);
         expect(verdictOf(() => readPackedWrites(bytes))).toBe('ERR_PROTOCOL at ');
@@ -162,8 +163,8 @@ describe('packed writes that were corrupted', () => {
   test.each([
     ['packed', (writes: readonly KvWrite[]) => encode(packedWrites, writes)],
     ['deflated', encodeDeflated],
-  ])('by any changes are read or refused: %s', (_, encoded) => {
-    fc.assert(
+  ])('by any changes are read or refused: %s', async (_, encoded) => {
+    await fc.assert(
       fc.property(arbitrary.writes(30), fc.array(change, { minLength: 1, maxLength: 5 }), (writes, changes) => {
         const bytes = harm(encoded(writes), changes);
         // Errors other than FieldError are rethrown, as is the error of a value that cannot be encoded again.
@@ -173,8 +174,8 @@ describe('packed writes that were corrupted', () => {
     );
   });
 
-  test('into random bytes are read or refused', () => {
-    fc.assert(
+  test('into random bytes are read or refused', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
         verdictOf(() => readPackedWrites(Buffer.concat([number(4), number(3), noise])));
       }),
@@ -356,8 +357,7 @@ describe('deflated data', () => {
 
 /** `count` puts of 16-byte keys, or of `keyBytes`. */
 function puts(count: number, valueAt: (index: number) => Uint8Array, keyBytes = 16): readonly KvWrite[] {
-  const random = fc.sample(fc.nat(), { numRuns: count, seed: 1 });
-  return random.map((noise, index) => ({
+  return randomNumbers(count, 2 ** 31, 1).map((noise, index) => ({
     origin: `r${index % 3}#1` as Origin,
     acceptTime: 3_500_000_000_000_000 + index * 2048,
     client: `client-${index % 8}` as ClientId,
@@ -366,8 +366,12 @@ function puts(count: number, valueAt: (index: number) => Uint8Array, keyBytes = 
     operation: { kind: 'put', value: valueAt(index) },
   }));
 }
-const noise = (length: number): Uint8Array =>
-  Uint8Array.from(fc.sample(fc.nat({ max: 255 }), { numRuns: length, seed: length }));
+const noise = (length: number): Uint8Array => Uint8Array.from(randomNumbers(length, 256, length));
+
+function randomNumbers(count: number, limit: number, seed: number): number[] {
+  const random = seededRandom(seed);
+  return Array.from({ length: count }, () => random.below(limit));
+}
 
 describe('data is deflated only where that pays', () => {
   const compression = (writes: readonly KvWrite[]): unknown =>

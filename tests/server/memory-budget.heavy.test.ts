@@ -4,8 +4,8 @@ import { STORAGE_LIMITS } from '../../src/disk/limits.js';
 import { budgetOf, storageTuningOf } from '../../src/server/memory-budget.js';
 
 const MIB = 2 ** 20;
-/** From Node.js 24, the young generation exceeds its capacity for as long as incremental marking takes, as sizing.md says. */
-const WITHOUT_OVERSHOOT = Number.parseInt(process.versions.node, 10) > 22 ? ['--no-incremental-marking'] : [];
+/** The young generation exceeds its capacity for as long as incremental marking takes, as sizing.md says. */
+const WITHOUT_OVERSHOOT = ['--no-incremental-marking'];
 
 test('the budget is the configured one, or else the limit of the cgroup', () => {
   expect(budgetOf(300e6, 256e6)).toBe(300e6);

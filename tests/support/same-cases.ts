@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /* Random cases are the same in each run, so that only a change can make a test fail. BARISTA_FIRST_SEED gives others. */
 fc.configureGlobal({

@@ -110,7 +110,7 @@ function statusOf(line: ReplicaConnection): Promise<Status> {
 
 async function storeOf(line: ReplicaConnection): Promise<string[]> {
   const found: string[] = [];
-  for (let after: string | null = null, more = true; more; ) {
+  for (let after: string | null = null, more = true; more;) {
     const request = { after, entriesMax: 1_000 };
     const page = await promised<StoreReply<Uint8Array>>((done) => line.store(request, 10_000, done));
     for (const { key, value } of page.entries) found.push(`${key}=${value.length}`);

@@ -285,11 +285,6 @@ describe('the source tree', () => {
     expect(cyclesOf(new Map(Object.entries({ ...diamond, d: ['b'] })))).toEqual(['b -> d -> b']);
   });
 
-  test('no timeout signal is combined with others, where it could be garbage-collected before it fires', () => {
-    const combined = /AbortSignal\.any\([^;]*AbortSignal\.timeout/;
-    expect(sources.filter(({ text }) => combined.test(withoutComments(text))).map(({ path }) => path)).toEqual([]);
-  });
-
   test("no module uses a file operation that Yarn's Plug'n'Play lacks", () => {
     const wrong = sources
       .filter(({ text }) => text.includes('node:fs/promises'))

@@ -109,7 +109,7 @@ describe('the package', () => {
   });
 });
 
-/** What only the types see, on Node 20. */
+/** What only the types see. */
 const USING = `
 import { type AcceptedWrite, binary, json, openReplica, type Session } from 'barista';
 import { connect, Election, type Lease, Lock } from 'barista/client';

@@ -22,7 +22,7 @@ export async function awaitChange(
   revoked: ReadonlySet<string>,
 ): Promise<void> {
   const endsAt = performance.now() + waitMs;
-  for (let holders = 1; ; ) {
+  for (let holders = 1; ;) {
     const budgetMs = Math.ceil(Math.min(Math.max(endsAt - performance.now(), 0), BUDGET_MS));
     const request = { stamp, holders, stable: false, budgetMs };
     const state = await promised<WriteState>((done) => replica.writeState(request, budgetMs + timeoutMs, done));

@@ -9,7 +9,7 @@ export function read(path: string): Buffer {
   try {
     const { size } = fstatSync(file);
     if (memory.length < size) memory = Buffer.allocUnsafeSlow(size);
-    for (let at = 0; at < size; ) {
+    for (let at = 0; at < size;) {
       const count = readSync(file, memory, at, size - at, at);
       if (count === 0) throw new Error(`${path} is truncated`);
       at += count;

@@ -87,7 +87,7 @@ async function inTree({ group, reading }: LockSearch, top: string): Promise<Foun
       else rows.push(rowOf('node', child));
     }
   };
-  for (let visited = 0; visited < paths.length; ) {
+  for (let visited = 0; visited < paths.length;) {
     const some = paths.slice(visited, visited + SEARCHED_TOGETHER);
     visited += some.length;
     await Promise.all(some.map(visit));

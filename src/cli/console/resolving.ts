@@ -161,7 +161,7 @@ export async function restoreAll(
       count += 1;
     }
   };
-  for (const waiting = [...byKey]; waiting.length > 0 && !signal.aborted; ) {
+  for (const waiting = [...byKey]; waiting.length > 0 && !signal.aborted;) {
     const outcomes = await Promise.allSettled(waiting.splice(-KEYS_TOGETHER).map(restoreKey));
     const failed = outcomes.find((outcome) => outcome.status === 'rejected');
     if (failed === undefined) continue;

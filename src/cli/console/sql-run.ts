@@ -1,6 +1,5 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { assert } from '../../base/outcome.js';
-import { anySignal } from '../../client/any-signal.js';
 import type { Group, SqlResult } from '../../client/library.js';
 import { READ_ONLY, SqlClient } from '../../client/sql/sql-client.js';
 import { SqlConnection } from '../../client/sql/sql-connection.js';
@@ -22,7 +21,7 @@ export async function runScript(
   gone: AbortSignal,
 ): Promise<SqlOutcome> {
   const [sql, script] = [databaseOf(group, database), scriptOf(text)];
-  const signal = anySignal([gone, AbortSignal.timeout(SQL_MS_MAX)]);
+  const signal = AbortSignal.any([gone, AbortSignal.timeout(SQL_MS_MAX)]);
   if (!mayWrite) return { ...(await runStatements(script, readOnly(sql, signal))), isRepeatable: true, end: 'none' };
   const connection = new SqlConnection(sql, {});
   try {

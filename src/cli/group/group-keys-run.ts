@@ -39,7 +39,7 @@ export async function* groupKeysOutput(
       return;
     }
     case 'list':
-      for (let after: string | undefined = ''; after !== undefined; ) {
+      for (let after: string | undefined = ''; after !== undefined;) {
         if (task.hasValues) {
           const { entries, next }: GroupPage<Uint8Array> = await keys.list(path, { after, values: true, ...listing });
           yield entries.map((entry) => `${entryLine(entry, json)}\n`).join('');

@@ -35,14 +35,7 @@ interface MemberReport extends GroupMember {
 
 /** `lost`: the replica is running, but no longer has this member's data. */
 type Trouble =
-  | 'revoked'
-  | 'certificate rejected'
-  | 'no answer'
-  | 'lost'
-  | 'disk fails'
-  | 'copying'
-  | 'disk is slow'
-  | 'far behind';
+  'revoked' | 'certificate rejected' | 'no answer' | 'lost' | 'disk fails' | 'copying' | 'disk is slow' | 'far behind';
 
 interface GroupSummary {
   readonly members: readonly MemberReport[];

@@ -56,7 +56,7 @@ export async function readAhead(
   const held: ScriptLine[] = [];
   let at = 0;
   const body = { take: () => held[at++] ?? source.take(), more: () => source.more() };
-  for (let chars = 0; chars < AHEAD_CHARS_MAX; ) {
+  for (let chars = 0; chars < AHEAD_CHARS_MAX;) {
     const line = source.take();
     if (line === null) {
       if (isFile && (await source.more())) continue;

@@ -101,7 +101,7 @@ async function* rowsOf(query: Query, name: string, isVirtual: boolean): AsyncGen
   const target = nameInSql(name);
   // Preserve the rowid of a virtual table, since other tables may refer to it.
   const into = isVirtual ? `${target}(${[rowid, ...names].map(nameInSql).join(', ')})` : target;
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const { rows } = await query(
       `select ${key}, ${names.map(nameInSql).join(', ')} from ${target} ${after} order by ${key} limit ${PAGE}`,
     );

@@ -80,7 +80,7 @@ export async function* readSection(
   { bytes, head }: Bundle,
   { name, length, first }: Section,
 ): AsyncGenerator<Uint8Array> {
-  for (let [position, offset] = [first, 0]; offset < length; ) {
+  for (let [position, offset] = [first, 0]; offset < length;) {
     const { part, next } = await promised<{ readonly part: Part | null; readonly next: BlockPosition }>((done) =>
       readPart(bytes, position, head.terms.protocol, done),
     );

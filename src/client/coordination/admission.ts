@@ -19,10 +19,7 @@ export function admit(group: Group, path: string): Admission {
   const lines = LINES.get(group) ?? new Map<string, Set<() => void>>();
   const line = lines.get(path) ?? new Set<() => void>();
   LINES.set(group, lines.set(path, line));
-  let grant = (): void => undefined;
-  const granted = new Promise<void>((resolve) => {
-    grant = resolve;
-  });
+  const { promise: granted, resolve: grant } = Promise.withResolvers<void>();
   if (line.add(grant).size <= CONTENDERS_MAX) grant();
   const leave = (): void => {
     if (!line.delete(grant)) return;

@@ -61,7 +61,7 @@ export class Queue {
     } as const;
     const queue = { kind: 'create', path: this.path, value: CREATED_ON_DEMAND } as const;
     // Other contenders create and remove the queue's node concurrently. Each repetition follows such a change.
-    for (let exists = (await tree.get(this.path, options)) !== undefined; ; ) {
+    for (let exists = (await tree.get(this.path, options)) !== undefined; ;) {
       try {
         return (await tree.batch(exists ? [entry] : [queue, entry], options)).at(-1) as GroupChange;
       } catch (thrown) {

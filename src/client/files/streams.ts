@@ -51,7 +51,7 @@ export class OutputStream {
 
   /** Writes the whole of a file. */
   async copy(file: FileHandle): Promise<void> {
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(CHUNK_BYTES), 0, CHUNK_BYTES, at);
       if (bytesRead === 0) return;
       await this.write(buffer.subarray(0, bytesRead));

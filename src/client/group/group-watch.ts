@@ -2,7 +2,6 @@ import { BaristaError } from '../../base/errors.js';
 import type { NodeReply, NodeRequest } from '../../group/host/calls.js';
 import type { Events, WatchedEvent } from '../../group/host/events.js';
 import type { Space } from '../../group/machine/group-codec.js';
-import { anySignal } from '../any-signal.js';
 import { checkOptions, type OptionNames } from '../session/call-options.js';
 import { decodeValue } from '../session/codecs.js';
 import { Deadline } from '../session/deadline.js';
@@ -86,7 +85,7 @@ class NodeWatch<V> implements GroupWatch<V> {
     this.#watched = watched;
     this.#isRecursive = isDeep;
     this.#timeoutMs = timeoutMs;
-    this.#signal = signal === undefined ? this.#closing.signal : anySignal([signal, this.#closing.signal]);
+    this.#signal = signal === undefined ? this.#closing.signal : AbortSignal.any([signal, this.#closing.signal]);
     this.#present = from === 'start' ? new Map() : null;
     this.#started = this.#begin(from);
     // The loop reports this error.
@@ -186,7 +185,7 @@ class NodeWatch<V> implements GroupWatch<V> {
     const existing = new Set<string>();
     const present = this.#present as Map<string, number>;
     const hasBelow = (each: string): boolean => this.#isRecursive && (space === 'tree' || each === path);
-    for (let level = [path]; level.length > 0; ) {
+    for (let level = [path]; level.length > 0;) {
       const below: string[] = [];
       for (let at = 0; at < level.length; at += READS_MAX) {
         const paths = level.slice(at, at + READS_MAX);

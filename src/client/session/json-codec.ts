@@ -7,12 +7,7 @@ import type { ValueCodec } from './value-codec.js';
 
 /** A value that JSON can represent. */
 export type JsonValue =
-  | string
-  | number
-  | boolean
-  | null
-  | readonly JsonValue[]
-  | { readonly [name: string]: JsonValue };
+  string | number | boolean | null | readonly JsonValue[] | { readonly [name: string]: JsonValue };
 
 export interface JsonOptions {
   /**

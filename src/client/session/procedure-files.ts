@@ -33,11 +33,7 @@ async function load(path: string, copy: number): Promise<readonly AnyProcedure[]
     module = await import(copy === 0 ? href : `${href}?copy=${copy}`);
   } catch (thrown) {
     const code = systemCodeOf(thrown);
-    const hint =
-      code === 'ERR_UNKNOWN_FILE_EXTENSION'
-        ? `; Node.js ${process.version} cannot load TypeScript: specify the compiled file, or use 22.18 or later`
-        : '';
-    const message = `cannot load the merge procedures of ${path}: ${code === 'ENOENT' ? 'the file does not exist' : messageOf(thrown)}${hint}`;
+    const message = `cannot load the merge procedures of ${path}: ${code === 'ENOENT' ? 'the file does not exist' : messageOf(thrown)}`;
     throw new BaristaError('ERR_OPTION', message, { cause: thrown, advice: MODULE_ADVICE });
   }
   const exported = Array.isArray(module.default) ? module.default : [module.default];

@@ -190,7 +190,7 @@ export class SessionAttachments implements Attachments {
     // Each piece goes first to the replica that served the last one.
     const pin: Pin = { to: null };
     let waiting: { readonly received: number; readonly deadline: Deadline } | null = null;
-    for (let offset = start; offset < end; ) {
+    for (let offset = start; offset < end;) {
       const { bytes, received } = await this.#pace.run(async (bytesMax) => {
         const request = { name, offset, bytesMax: Math.min(bytesMax, end - offset), replicates: false };
         [pin.executing, pin.to] = [pin.to, null];

@@ -87,7 +87,7 @@ export class SessionConflicts<V> implements Conflicts<V> {
 
 /** Yields the pages from a position on. Each is requested once the one before it is consumed. */
 export async function* pagesOf(ask: AskConflicts, start: ConflictsFrom): AsyncGenerator<Page, undefined> {
-  for (let from = start; ; ) {
+  for (let from = start; ;) {
     const reply = await ask(from);
     if (reply.kind === 'missing')
       throw missingWrites(`no responding replica has the required writes: ${reply.missing}`, reply);

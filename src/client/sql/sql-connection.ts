@@ -1,7 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import { QUOTED, statementsOf } from '../../group/machine/split-sql.js';
 import { logicError, type SqlValue } from '../../group/machine/sql-values.js';
-import { anySignal } from '../any-signal.js';
 import { TIMEOUT_MS, TIMEOUT_MS_MAX } from '../session/limits.js';
 import type { SqlDatabase, SqlOptions, SqlResult, SqlTransaction } from './sql.js';
 import { isRetryFutile, SqlError, SqlOutcomeError } from './sql-error.js';
@@ -148,7 +147,7 @@ export class SqlConnection {
   #newSignal(caller?: AbortSignal): AbortSignal {
     this.#current = new AbortController();
     const { signal } = this.#current;
-    return caller === undefined ? signal : anySignal([caller, signal]);
+    return caller === undefined ? signal : AbortSignal.any([caller, signal]);
   }
 
   #execute<T>(work: (target: Target, options: SqlOptions) => Promise<T>, caller?: AbortSignal): Promise<T> {
@@ -189,7 +188,7 @@ export class SqlConnection {
   }
 
   async #outcomeOf(unknown: SqlOutcomeError, signal: AbortSignal): Promise<SqlResult> {
-    for (let cause: unknown = unknown.cause; isUndecided(cause) && !signal.aborted; ) {
+    for (let cause: unknown = unknown.cause; isUndecided(cause) && !signal.aborted;) {
       try {
         return await unknown.retry({ timeoutMs: this.#timeoutMs, signal });
       } catch (thrown) {

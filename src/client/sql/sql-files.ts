@@ -87,7 +87,7 @@ async function copyOnce(
   const pin: Pin = { to: null };
   await file.truncate(0);
   let copy = 0;
-  for (let offset = 0, length = 1; offset < length; ) {
+  for (let offset = 0, length = 1; offset < length;) {
     const request = { database, copy, offset };
     // Another member may provide a new copy, but cannot continue this one.
     const isRefusal = ({ code }: BaristaError): boolean => copy !== 0 || TRY_ANOTHER.includes(code);
@@ -105,7 +105,7 @@ async function copyOnce(
     const { piece } = answer;
     if (piece.length === 0) throw noDatabase(database);
     // On a full disk, a write may be partial before the next one fails.
-    for (let at = 0; at < piece.bytes.length; ) {
+    for (let at = 0; at < piece.bytes.length;) {
       at += (await file.write(piece.bytes, at, piece.bytes.length - at, offset + at)).bytesWritten;
     }
     ({ copy, length } = piece);

@@ -60,7 +60,7 @@ export class Reader {
     // A player reads the end of a video first. If that cached the last block, a pin would take the content for complete.
     let hasEarlierBlocks = start === 0;
     let hasFetched = false;
-    for (let offset = start; offset < end; ) {
+    for (let offset = start; offset < end;) {
       const index = Math.floor(offset / BLOCK_BYTES);
       const first = index * BLOCK_BYTES;
       const last = Math.min(first + BLOCK_BYTES, end);

@@ -151,7 +151,7 @@ class Transfers implements AttachmentModule {
     const contents = this.#contents;
     await run(contents.ledger.load());
     // After a restore, only the answers to the checks show which content must be sent again.
-    for (const until = performance.now() + CHECKS_MS; contents.isBusy && contents.count === 0; ) {
+    for (const until = performance.now() + CHECKS_MS; contents.isBusy && contents.count === 0;) {
       if (performance.now() > until) return 1;
       await pause(LOOK_MS, undefined, () => () => undefined);
     }

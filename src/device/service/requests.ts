@@ -61,7 +61,7 @@ export class Requests {
     if (!isUnder(read, prefix)) throw new BaristaError('ERR_DENIED', `${user} may not read ${JSON.stringify(prefix)}`);
     const conflicts: WireConflict[] = [];
     let room = CONFLICTS_BYTES_MAX;
-    for (let from: ConflictsFrom = { kind: 'start' }; ; ) {
+    for (let from: ConflictsFrom = { kind: 'start' }; ;) {
       const request = { prefix, from, needs: null, conflictsMax: CONFLICTS_MAX };
       const reply: ConflictsReply<KvOperation> = yield* until((done) => host.conflicts(request, done));
       if (reply.kind === 'missing') throw new BaristaError('ERR_CONN', 'the replica reopened its data');

@@ -174,7 +174,7 @@ function writeHolder(descriptor: number, isGuarded: boolean): void {
   try {
     const { ino } = fstatSync(descriptor, { bigint: true });
     const text = `${JSON.stringify({ ...thisProcess(), inode: `${ino}`, isGuarded })}\n`;
-    for (let from = 0; from < text.length; ) from += writeSync(descriptor, text.slice(from), from);
+    for (let from = 0; from < text.length;) from += writeSync(descriptor, text.slice(from), from);
     ftruncateSync(descriptor, text.length);
   } finally {
     closeSync(descriptor);

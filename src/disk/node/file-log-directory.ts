@@ -95,7 +95,7 @@ export class FileLogDirectory implements LogDirectory {
       try {
         ftruncateSync(descriptor, length);
         const chunk = new Uint8Array(Math.min(length, REWRITE_CHUNK_BYTES));
-        for (let at = 0; at < length; ) {
+        for (let at = 0; at < length;) {
           const read = readSync(descriptor, chunk, 0, Math.min(chunk.length, length - at), at);
           assert(read > 0, `${path} is shorter than the ${length} bytes it was truncated to`);
           writeWhole(descriptor, chunk, 0, read, at);
@@ -158,7 +158,7 @@ class AppendedFile implements LogFile {
     this.#begin();
     if (bytes.length > BLOCKING_BYTES_MAX) return this.#write(bytes, 0, done);
     try {
-      for (let from = 0; from < bytes.length; ) {
+      for (let from = 0; from < bytes.length;) {
         const taken = writeSync(this.#descriptor, bytes, from, bytes.length - from, this.#length);
         this.#wrote(taken);
         from += taken;

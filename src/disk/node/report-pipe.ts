@@ -8,5 +8,5 @@ export const REPORT_PIPE = 3;
 
 /** Sends bytes to the parent. It blocks while the pipe is full. */
 export function writeReport(bytes: Uint8Array): void {
-  for (let at = 0; at < bytes.length; ) at += writeSync(REPORT_PIPE, bytes, at, bytes.length - at);
+  for (let at = 0; at < bytes.length;) at += writeSync(REPORT_PIPE, bytes, at, bytes.length - at);
 }

@@ -8,5 +8,5 @@ export function writeWhole(
   length: number,
   position: number,
 ): void {
-  for (let done = 0; done < length; ) done += writeSync(file, bytes, from + done, length - done, position + done);
+  for (let done = 0; done < length;) done += writeSync(file, bytes, from + done, length - done, position + done);
 }

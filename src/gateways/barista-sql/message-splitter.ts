@@ -179,7 +179,7 @@ export class MessageSplitter implements CallSplitter<Message> {
   /** Consumes the rest of a JSON array. */
   *#json(): Generator<void, void> {
     let isText = false;
-    for (let depth = 1; depth > 0; ) {
+    for (let depth = 1; depth > 0;) {
       while (this.#at === this.#filled) {
         yield* this.#take(1);
         this.#at -= 1;

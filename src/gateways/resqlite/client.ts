@@ -134,17 +134,14 @@ export class ResqliteClient {
     });
     const closed = new AbortController();
     session.once('close', () => closed.abort());
-    // Not AbortSignal.timeout: inside AbortSignal.any, Node.js 20 may garbage-collect it before it fires.
-    const timer = setTimeout(() => closed.abort(), GREETING_MS_MAX);
+    const signal = AbortSignal.any([closed.signal, AbortSignal.timeout(GREETING_MS_MAX)]);
     try {
-      await once(session, 'remoteSettings', { signal: closed.signal });
+      await once(session, 'remoteSettings', { signal });
     } catch (cause) {
       session.on('error', () => undefined).destroy();
       const problem = PROTOCOL_PROBLEMS[systemCodeOf(cause)];
       if (problem !== undefined) throw new GrpcError(STATUS.unavailable, `${formatAddress(this.#server)} ${problem}`);
       throw new UnreachableError(this.#server, messageOf(cause));
-    } finally {
-      clearTimeout(timer);
     }
     // Connection errors surface through its calls.
     session.on('error', () => undefined);

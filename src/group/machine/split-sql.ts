@@ -27,7 +27,7 @@ export function splitSql(text: string): readonly SqlPart[] {
 
 /** Yields the same statements one at a time. */
 export function* statementsOf(text: string): Generator<SqlPart, undefined> {
-  for (let from = nextStatementStart(text, 0); from < text.length; ) {
+  for (let from = nextStatementStart(text, 0); from < text.length;) {
     const end = endOfStatement(text, from);
     yield { text: text.slice(from, end ?? undefined), offset: from, isComplete: end !== null };
     if (end === null) break;
@@ -51,7 +51,7 @@ function nextStatementStart(text: string, from: number): number {
 /** The offset after the semicolon that ends a statement; null if there is none. */
 function endOfStatement(text: string, from: number): number | null {
   const isTrigger = beginsTrigger(text, from);
-  for (let at = from; ; ) {
+  for (let at = from; ;) {
     const end = nextSemicolon(text, at);
     if (end === null || !isTrigger) return end;
     const word = wordAt(text, end);
@@ -103,6 +103,6 @@ function wordAt(text: string, from: number): { readonly name: string; readonly e
 
 function pastBlank(text: string, from: number): number {
   let end = from;
-  for (BLANK.lastIndex = from; BLANK.test(text); ) end = BLANK.lastIndex;
+  for (BLANK.lastIndex = from; BLANK.test(text);) end = BLANK.lastIndex;
   return end;
 }

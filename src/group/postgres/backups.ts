@@ -178,7 +178,7 @@ class BaseBackup {
     this.#closeAfter(CHUNK_MS);
     const buffers: Buffer[] = [];
     try {
-      for (let size = 0; size < CHUNK_BYTES && !this.isComplete; ) {
+      for (let size = 0; size < CHUNK_BYTES && !this.isComplete;) {
         const next = await this.#buffers.next();
         if (next.done === true) this.isComplete = true;
         else {

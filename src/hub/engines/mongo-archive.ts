@@ -54,7 +54,7 @@ export class MongoArchive {
   ): Promise<void> {
     const chosen = deletes.filter(({ key, isDropped }) => isDropped === true || isChosen(archive, key));
     const kinds = new Map(chosen.map(({ key, isDropped }) => [key, isDropped === undefined ? {} : { isDropped }]));
-    for (let left = [...kinds.keys()]; left.length > 0; ) {
+    for (let left = [...kinds.keys()]; left.length > 0;) {
       const found = this.#values.find<StoredRow>(
         { ...filter, site, key: { $in: left } },
         { ...inSession, ...WITHOUT_JSON },

@@ -23,7 +23,7 @@ export async function restoreRows(engine: Engine, site: Site, store: LocalStore)
     new SiteRevocations(store, undefined, site.revocations),
   );
   const eachPage = async (take: (rows: readonly Row[]) => Promise<void> | void): Promise<void> => {
-    for (let rows = await engine.states(site.name, ''); rows.length > 0; ) {
+    for (let rows = await engine.states(site.name, ''); rows.length > 0;) {
       await take(rows);
       rows = await engine.states(site.name, (rows.at(-1) as Row).key);
     }

@@ -247,7 +247,7 @@ export class Worker {
     return site;
   }
 
-  /** From Node.js 26, `socket` is only a stream over `request.socket` if the request has a body. */
+  /** `socket` is only a stream over `request.socket` if the request has a body. */
   async #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
     const { log } = this.#shared;
     socket.on('error', () => undefined);

@@ -117,7 +117,7 @@ class Ranges {
   /** Ends the ranges that were asked for and do not reach to `key`. */
   #endBefore(key: string): void {
     const { ends } = this.#request;
-    for (let end = ends[this.digests.length]; end !== undefined && compareKeys(end, key) < 0; ) {
+    for (let end = ends[this.digests.length]; end !== undefined && compareKeys(end, key) < 0;) {
       this.#end(end);
       end = ends[this.digests.length];
     }

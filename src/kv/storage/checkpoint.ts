@@ -122,7 +122,7 @@ function splitRuns<Op>(layer: Layer<Op>, dictionary: OriginDictionary, writesMax
   for (const [origin, run] of layer.runs) {
     const ordinal = dictionary.ordinalOf(origin);
     const { times, keys, present } = run.changes();
-    for (let from = 0; from < times.length; ) {
+    for (let from = 0; from < times.length;) {
       if (left === 0) {
         parts.push([]);
         left = writesMax;

@@ -199,7 +199,7 @@ export class PagedEntry<Op> implements KeyEntry<Op>, History<Op> {
     const last = this.#parts.length - 1;
     if (position >= this.#startOf(last)) return last;
     let low = 0;
-    for (let high = last; low < high; ) {
+    for (let high = last; low < high;) {
       const middle = (low + high) >>> 1;
       if ((this.#ends[middle] as number) <= position) low = middle + 1;
       else high = middle;

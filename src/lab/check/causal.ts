@@ -76,7 +76,7 @@ class CausalCheck {
       }),
     );
     steps.sort((a, b) => a.at - b.at);
-    for (let at = 0; at < steps.length; ) {
+    for (let at = 0; at < steps.length;) {
       const { index, step } = steps[at] as (typeof steps)[number];
       at += 1;
       if (step.kind === 'write') {

@@ -53,7 +53,7 @@ export function asOf(fold: Fold, time: number): Fold {
  */
 export function foldTogether(writes: readonly StampedWrite[], merges: Merges): ReadonlyMap<string, Fold> {
   const folds = new Map<string, Fold>();
-  for (let at = 0; at < writes.length; ) {
+  for (let at = 0; at < writes.length;) {
     const { origin, time } = writes[at] as StampedWrite;
     let end = at;
     while (writes[end]?.time === time && writes[end]?.origin === origin) end += 1;

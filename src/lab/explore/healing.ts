@@ -27,7 +27,7 @@ export class Healing {
 
   #pull(states: number[], asker: number, peer: number): string | null {
     const { inputs } = this.#world;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const asked = this.#step(states, asker, inputs.ask(peer, false));
       if (asked.kind !== 'request') return failureOf(asked);
       const { request } = asked;

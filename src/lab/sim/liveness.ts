@@ -45,7 +45,7 @@ export function converge(world: World, plan: Plan, onEnd?: (hasAgreed: boolean) 
   for (const device of world.fleet?.devices.values() ?? []) device.heal();
   const healedAt = scheduler.now;
   let begun = scheduler.now;
-  for (let round = 0; ; ) {
+  for (let round = 0; ;) {
     scheduler.runUntil(scheduler.now + plan.antiEntropyMs, 3_000_000);
     if (typeof plan.maxDriftMs === 'number') world.liftDriftLimits();
     // The count restarts whenever the operator had to act, since that delay is not the replicas' fault.
@@ -102,7 +102,7 @@ function settleDevices(world: World, plan: Plan): void {
   if (fleet === null) return;
   const deadline = scheduler.now + DEVICES_MS_MAX + 2 * (1 + fleet.devices.size) * transferMs(world);
   // A state may be on its way to a device, so all must be quiet for a while.
-  for (let quietSince = scheduler.now; scheduler.now < quietSince + DEVICES_QUIET_MS; ) {
+  for (let quietSince = scheduler.now; scheduler.now < quietSince + DEVICES_QUIET_MS;) {
     scheduler.runUntil(scheduler.now + DEVICES_QUIET_MS / 4, 3_000_000);
     // A device's write may be the first that a replica with a fast clock accepts.
     if (typeof plan.maxDriftMs === 'number') world.liftDriftLimits();

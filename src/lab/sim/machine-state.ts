@@ -49,7 +49,7 @@ export function stateOf(machine: SimMachine, at: number, final: boolean, hasDevi
 /** Returns the conflicts that the machine's replica lists under a prefix. */
 export function conflictsAt({ replica }: SimMachine, prefix: string): readonly Conflict<KvOperation>[] {
   const conflicts: Conflict<KvOperation>[] = [];
-  for (let from: ConflictsFrom = { kind: 'start' }; ; ) {
+  for (let from: ConflictsFrom = { kind: 'start' }; ;) {
     const reply: ConflictsReply<KvOperation> | Refused | undefined = replica?.reader.conflicts({
       prefix,
       from,

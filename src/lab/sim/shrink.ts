@@ -24,7 +24,7 @@ export interface Shrunk {
 export function shrink(plan: Plan, fails: (plan: Plan) => boolean, mayContinue: (runs: number) => boolean): Shrunk {
   const search = new Search(plan, fails, mayContinue);
   search.truncate();
-  for (let before: Plan | null = null; before !== search.best && !search.isSpent; ) {
+  for (let before: Plan | null = null; before !== search.best && !search.isSpent;) {
     before = search.best;
     search.dropKinds();
     search.thin('clients');
@@ -80,7 +80,7 @@ class Search {
     const membersOf = (): readonly unknown[] => this.best[list] ?? [];
     const before = membersOf().length;
     for (let size = before; size >= 1 && !this.isSpent; size = Math.floor(size / 2)) {
-      for (let end = membersOf().length; end > 0 && !this.isSpent; ) {
+      for (let end = membersOf().length; end > 0 && !this.isSpent;) {
         const members = membersOf();
         const fewer = { ...this.best, [list]: [...members.slice(0, Math.max(0, end - size)), ...members.slice(end)] };
         if (!this.#take(fewer) && size * LARGE >= before) this.#takeReseeded(fewer);

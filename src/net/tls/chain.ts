@@ -38,7 +38,7 @@ export function issuersOf(
 ): readonly X509Certificate[] | null {
   const candidates = [...renewalsFirst(authorities, now), ...renewalsFirst(intermediates, now)];
   const issuers: X509Certificate[] = [];
-  for (let last = own; last !== undefined; ) {
+  for (let last = own; last !== undefined;) {
     const issued: X509Certificate = last;
     const issuer = candidates.find((one) => !issuers.includes(one) && hasIssued(one, issued));
     if (issuer !== undefined) issuers.push(issuer);

@@ -158,7 +158,7 @@ export function loadCertificateAndKey(
 /** The certificate and its issuers, without the root, which the peer already has. */
 export function chainFrom(own: X509Certificate, among: readonly X509Certificate[]): readonly X509Certificate[] {
   const chain = [own];
-  for (let last = own; ; ) {
+  for (let last = own; ;) {
     const issuer = among.find((one) => !chain.includes(one) && last.checkIssued(one));
     if (issuer === undefined || isRoot(issuer)) return chain;
     chain.push(issuer);

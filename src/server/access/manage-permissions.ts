@@ -236,7 +236,7 @@ export async function* reservedEntries(
 ): AsyncGenerator<{ readonly key: string; readonly value: Uint8Array }> {
   const range = { from: RESERVED, before: endOfPrefix(RESERVED) };
   const position = { range, reverse: false, entriesMax: PAGE_ENTRIES, hold: false, snapshot: null, needs: null };
-  for (let after: string | null = null; ; ) {
+  for (let after: string | null = null; ;) {
     const request = { ...position, after };
     const page: ScanReply<Uint8Array> = await promised((done) => replica.scan(request, timeoutMs, done));
     if (page.kind === 'missing')

@@ -57,7 +57,7 @@ export class DiskFiles implements Files {
     return this.#attempt('write', name, async (path) => {
       if (offset === 0) await this.#create();
       await using(path, constants.O_WRONLY | (offset === 0 ? constants.O_CREAT : 0), async (file) => {
-        for (let at = 0; at < bytes.length; ) {
+        for (let at = 0; at < bytes.length;) {
           at += (await file.write(bytes, at, bytes.length - at, offset + at)).bytesWritten;
         }
         await file.truncate(offset + bytes.length);

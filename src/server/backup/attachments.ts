@@ -56,7 +56,7 @@ export class AttachmentExport {
     onProgress: (done: number, total: number) => void,
   ): AsyncGenerator<SectionChunk, void> {
     let offset = 0;
-    for (let lost = -1; lost < this.#lost.size; ) {
+    for (let lost = -1; lost < this.#lost.size;) {
       [lost, offset] = [this.#lost.size, 0];
       for await (const bytes of this.#bytes(read, onProgress)) {
         yield { name: ATTACHMENTS_SECTION, length: 0, offset, bytes };
@@ -84,7 +84,7 @@ export class AttachmentExport {
       if (content !== 'missing' || this.#current.get(name.key) === claim) {
         yield Buffer.from(`${JSON.stringify({ ...name, content } satisfies Entry)}\n`);
       }
-      for (let offset = 0; content === 'follows' && offset < name.size; ) {
+      for (let offset = 0; content === 'follows' && offset < name.size;) {
         bytes ??= await piece(offset);
         if (bytes === null || bytes.length === 0) {
           if (this.#lost.add(name.hash).size <= RESTARTS_MAX) return;
@@ -182,7 +182,7 @@ class SectionReader {
 
   async #hold(length: number): Promise<void> {
     const pieces: Uint8Array[] = [this.#held];
-    for (let held = this.#held.length; held < length; ) {
+    for (let held = this.#held.length; held < length;) {
       const next = await this.#chunks.next();
       if (next.done) throw invalid('is truncated');
       pieces.push(next.value);

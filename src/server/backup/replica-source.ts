@@ -234,7 +234,7 @@ export class ReplicaSource implements BundleSource {
     what: string,
   ): AsyncGenerator<BackupChunk & { readonly offset: number }, void> {
     const { timeoutMs, onProgress } = this.#options;
-    for (let copy = 0, offset = 0, restarts = 0; ; ) {
+    for (let copy = 0, offset = 0, restarts = 0; ;) {
       const request = { ...source, copy, offset };
       const waitMs = copy === 0 ? timeoutMs + PREPARE_MS : timeoutMs;
       const chunk = await retried<BackupChunk>((done) =>

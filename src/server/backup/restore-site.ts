@@ -48,7 +48,7 @@ export async function restoreSite(
   beginRestore(dataDir);
   try {
     // Otherwise keys that the site had deleted would return.
-    for (let after = cursor?.mustSweep === true ? '' : null; after !== null; ) after = await engine.sweep(name, after);
+    for (let after = cursor?.mustSweep === true ? '' : null; after !== null;) after = await engine.sweep(name, after);
     const keys = await writeRows(engine, site, { ...terms, id, dataDir, memoryBytes });
     if ((await engine.site(name))?.position.page !== position.page) {
       const advice = 'Nothing was restored. Stop its replicas first, or take a backup from one with `barista backup`.';

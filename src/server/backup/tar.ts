@@ -24,7 +24,7 @@ export async function* readTar(chunks: AsyncIterable<Uint8Array>): AsyncGenerato
   // The bytes of the file that have been read, including the padding of its last block.
   let offset = 0;
   for await (const chunk of chunks) {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const end = file === null ? 0 : Math.ceil(file.size / BLOCK_BYTES) * BLOCK_BYTES;
       const bytes = chunk.subarray(at, at + (file === null ? BLOCK_BYTES - filled : end - offset));
       at += bytes.length;

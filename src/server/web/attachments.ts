@@ -181,7 +181,7 @@ async function sendContent(host: Host, call: WebCall, key: string): Promise<void
   if (request.method === 'HEAD') return void response.end();
   async function* pieces(): AsyncGenerator<Uint8Array> {
     yield first;
-    for (let offset = start + first.length; offset < end; ) {
+    for (let offset = start + first.length; offset < end;) {
       const bytes = await read(offset);
       offset += bytes.length;
       yield bytes;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Flow, type Piece } from '../../../src/base/flow/flow.js';
 import { seededRandom } from '../../../src/base/random.js';
@@ -18,7 +18,7 @@ function between(least: number, most: number): fc.Arbitrary<number> {
 const links = fc.tuple(between(2, 10_000), between(1, 4_000)).filter(([perMs, ms]) => perMs * ms <= 1_000_000);
 
 describe('a flow', () => {
-  test('fills any link, and keeps its queue short', () => {
+  test('fills any link, and keeps its queue short', async () => {
     const property = fc.property(links, fc.constantFrom(1, 200, 1_050), ([perMs, ms], valueBytes) => {
       const sizeOf = (bytes: number): number => Math.max(Math.floor(bytes / valueBytes), 1) * valueBytes;
       const untilMs = Math.max(150 * ms, 60_000);
@@ -26,7 +26,7 @@ describe('a flow', () => {
       expect((rates(0, untilMs)[0] as number) / perMs).toBeGreaterThan(0.75);
       expect(delayMs(0, untilMs)).toBeLessThan(200 + 4_500 / perMs + ms / 8);
     });
-    fc.assert(property, { numRuns: 60 });
+    await fc.assert(property, { numRuns: 60 });
   });
 
   test('never holds others up for 600 ms at 64 kbit/s, also if its pieces fall short', () => {
@@ -55,7 +55,7 @@ describe('a flow', () => {
     }
   });
 
-  test('keeps its limits, and never waits with nothing in flight, whatever the link and the clock do', () => {
+  test('keeps its limits, and never waits with nothing in flight, whatever the link and the clock do', async () => {
     const events = fc.record({
       kind: fc.constantFrom('send', 'send', 'send', 'arrive', 'arrive', 'short', 'drop', 'break'),
       afterMs: fc.oneof(fc.nat(50), fc.integer({ min: -100_000, max: 100_000 })),
@@ -84,7 +84,7 @@ describe('a flow', () => {
         expect(flow.waitMs(now)).toBeLessThanOrEqual(flight.length === 0 ? 0 : Number.POSITIVE_INFINITY);
       }
     });
-    fc.assert(property, { numRuns: 100 });
+    await fc.assert(property, { numRuns: 100 });
   });
 
   test('shares a link with flows that start later, and their queues do not add up over time', () => {

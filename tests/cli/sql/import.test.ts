@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, expect, test } from 'vitest';
 import { literalOf } from '../../../src/cli/sql/schema.js';
 import { PlainDatabase } from '../../support/plain-database.js';
@@ -54,7 +54,7 @@ test('rows round-trip through CSV', async () => {
   const text = fc.string({ unit: fc.constantFrom('a', '1', '"', ',', ';', '\t', '|', ' ', '\n', '\r', "'", 'é', '=') });
   const rows = fc.array(fc.tuple(text, text), { minLength: 1, maxLength: 5 });
   await fc.assert(
-    fc.asyncProperty(rows, fc.constantFrom(',', ';', '\t', '|'), async (values, separator) => {
+    fc.property(rows, fc.constantFrom(',', ';', '\t', '|'), async (values, separator) => {
       const shell = new ShellOn(new PlainDatabase(), files);
       const list = values.map((row) => `(${row.map(literalOf).join()})`).join();
       await shell.load(`create table t(a text, b text);insert into t values${list};\n.separator "${separator}"`);

@@ -59,7 +59,7 @@ async function refused(message, ...words) {
 /** The blocks of a bundle. */
 function blocksOf(bundle) {
   const blocks = [];
-  for (let place = START.next; place.at < bundle.length; ) {
+  for (let place = START.next; place.at < bundle.length;) {
     const block = good(now((done) => readBlock(bytesIn(bundle), place, done)));
     blocks.push([block.kind, block.content]);
     place = block.next;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { binary, type InvalidValue, json } from '../../../src/server/library.js';
 import { errorOf, type LibraryReplica, type LibraryWorld, nextMoment, useTwoReplicas } from './world.js';
@@ -321,7 +321,7 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
       const key = fc.oneof(fc.string({ minLength: 1, unit: 'binary' }), fc.constantFrom('/', 'x/', '\0', '\u{10ffff}'));
       const prefix = fc.constantFrom('any/', 'any:é:', 'any\u{10ffff}', 'any-🧋');
       await fc.assert(
-        fc.asyncProperty(prefix, fc.uniqueArray(key, { minLength: 1, maxLength: 5 }), async (prefix, keys) => {
+        fc.property(prefix, fc.uniqueArray(key, { minLength: 1, maxLength: 5 }), async (prefix, keys) => {
           const texts = session.collection(prefix);
           await Promise.all(keys.map((key) => texts.put(key, key)));
           expect(new Map(await entriesOf(texts.scan()))).toEqual(new Map(keys.map((key) => [key, key])));

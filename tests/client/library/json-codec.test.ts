@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { json, utf8 } from '../../../src/server/library.js';
 
@@ -58,13 +58,13 @@ describe('json', () => {
     );
   });
 
-  test('optionally reads and writes large integers exactly', () => {
+  test('optionally reads and writes large integers exactly', async () => {
     const exact = json<unknown>(undefined, { bigints: true });
     const text = '{"id":9007199254740993,"text":"9007199254740993 \\" 9007199254740993","n":[-9007199254740993,1.5,7]}';
     const value = exact.decode(utf8.encode(text));
     expect(value).toMatchObject({ id: 9007199254740993n, n: [-9007199254740993n, 1.5, 7] });
     expect(utf8.decode(exact.encode(value))).toBe(text);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.dictionary(fc.string(), fc.oneof(fc.string(), fc.bigInt({ min: 2n ** 53n }))), (written) => {
         expect(exact.decode(exact.encode(written))).toEqual(written);
       }),

@@ -16,16 +16,7 @@ import type {
 export type Given = Sessions & Bundles & AsyncDisposable & { close(): Promise<void> };
 
 type Face =
-  | 'replica'
-  | 'session'
-  | 'collection'
-  | 'counters'
-  | 'sets'
-  | 'scan'
-  | 'watch'
-  | 'conflicts'
-  | 'write'
-  | 'loop';
+  'replica' | 'session' | 'collection' | 'counters' | 'sets' | 'scan' | 'watch' | 'conflicts' | 'write' | 'loop';
 
 type MethodsOf<T> = { [K in keyof T]-?: T[K] extends (...args: never[]) => unknown ? K : never }[keyof T];
 /** Each method of an interface, with the interface that it returns, if any. */

@@ -4,7 +4,8 @@ import { drizzle, migrate } from 'barista/drizzle';
 import { BaristaDialect } from 'barista/kysely';
 import { sql as drizzleSql } from 'drizzle-orm';
 import { integer, sqliteTable } from 'drizzle-orm/sqlite-core';
-import { Kysely, Migrator, sql } from 'kysely';
+import { Kysely, sql } from 'kysely';
+import { Migrator } from 'kysely/migration';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Servers } from '../../group/host/servers.js';
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /* Queries by filtering and sorting everything, and generators for them. It shares no code with the implementation. */
 

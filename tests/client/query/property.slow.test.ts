@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { keyOf, listingOf, rankOf, resorted } from '../../../src/client/query/order.js';
 import { Queries } from '../../../src/client/query/queries.js';
@@ -16,7 +16,7 @@ const numRuns = isLong ? 400 : 40;
 const PATIENT = { timeout: 1_800_000 };
 const ignore = () => undefined;
 
-test('index values are ordered by kind, and then by number, code point or element', () => {
+test('index values are ordered by kind, and then by number, code point or element', async () => {
   const { any } = fc.letrec((tie) => ({
     any: fc.oneof(
       { maxDepth: 2 },
@@ -28,10 +28,10 @@ test('index values are ordered by kind, and then by number, code point or elemen
   }));
   const agrees = (a, b) =>
     rankOf(a) < rankOf(b) === compare(a, b) < 0 && (rankOf(a) === rankOf(b)) === (compare(a, b) === 0);
-  fc.assert(fc.property(any, any, agrees), { numRuns: 3_000 });
+  await fc.assert(fc.property(any, any, agrees), { numRuns: 3_000 });
 });
 
-test('a listing has its key, and sorts by index value and then by key', () => {
+test('a listing has its key, and sorts by index value and then by key', async () => {
   const text = fc.string({
     unit: fc.constantFrom('\0', '\x01', '\x02', '\n', 'a', '\ue000', '\uffff', '😀'),
     maxLength: 3,
@@ -39,10 +39,10 @@ test('a listing has its key, and sorts by index value and then by key', () => {
   const pair = fc.tuple(fc.oneof(text, fc.integer({ min: 0, max: 1 }), fc.tuple(text)), text);
   const listed = ([value, key]) => listingOf(rankOf(value), key);
   const agrees = (a, b) => keyOf(listed(a)) === a[1] && listed(a) < listed(b) === compare(a, b) < 0;
-  fc.assert(fc.property(pair, pair, agrees), { numRuns: 3_000 });
+  await fc.assert(fc.property(pair, pair, agrees), { numRuns: 3_000 });
 });
 
-test('a sorted array stays sorted through few and many changes', () => {
+test('a sorted array stays sorted through few and many changes', async () => {
   const numbers = fc.uniqueArray(fc.nat(999), { maxLength: 300, size: 'max' });
   const ascending = (a, b) => a - b;
   const check = (items, changed) => {
@@ -51,7 +51,7 @@ test('a sorted array stays sorted through few and many changes', () => {
     const expected = [...items.filter((item) => !removed.includes(item)), ...added].sort(ascending);
     expect(resorted(items.sort(ascending), ascending, removed, added)).toEqual(expected);
   };
-  fc.assert(fc.property(numbers, numbers, check));
+  await fc.assert(fc.property(numbers, numbers, check));
 });
 
 const ttlMs = fc.constantFrom(undefined, undefined, 700);
@@ -161,7 +161,7 @@ test(
       await play(world, { store: device, there, rowsNow, ...actions }, queries, steps);
       await device.close();
     };
-    await fc.assert(fc.asyncProperty(...runs, check), { numRuns });
+    await fc.assert(fc.property(...runs, check), { numRuns });
   },
 );
 
@@ -192,6 +192,6 @@ test(
       await play(world, { store: openSession(route, {}), there, rowsNow, ...actions }, queries, steps);
       await route.close();
     };
-    await fc.assert(fc.asyncProperty(...runs, check), { numRuns });
+    await fc.assert(fc.property(...runs, check), { numRuns });
   },
 );

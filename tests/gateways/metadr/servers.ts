@@ -103,7 +103,7 @@ export class Client {
     const kind = content.readUInt32BE();
     if (kind === 0) return content.readUInt32BE(4);
     const texts = [];
-    for (let at = kind === 1 ? 4 : 8; at < content.length; ) {
+    for (let at = kind === 1 ? 4 : 8; at < content.length;) {
       const length = content.readUInt32BE(at);
       texts.push(content.subarray(at + 4, at + 4 + length));
       at += 4 + length + (-length & 3);

@@ -63,7 +63,7 @@ export class Caller {
 
 function messagesIn(bytes) {
   const messages = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = bytes.readUInt32BE(at + 1);
     messages.push(bytes.subarray(at + 5, at + 5 + length));
     at += 5 + length;

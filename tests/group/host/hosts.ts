@@ -106,7 +106,7 @@ export class Hosts {
   }
 
   pass(ms) {
-    for (const until = this.now + ms; this.now < until; ) {
+    for (const until = this.now + ms; this.now < until;) {
       this.now += 1;
       const due = this.tasks.filter(({ at }) => at <= this.now);
       this.tasks = this.tasks.filter(({ at }) => at > this.now);

@@ -155,7 +155,7 @@ test.each([
     await upgrade('a');
     await upgrade('b');
     await site.must(['group', 'lead', 'a'], IDS);
-    for (const until = Date.now() + 25_000; Date.now() < until; ) expect(await status()).not.toHaveProperty('quiet');
+    for (const until = Date.now() + 25_000; Date.now() < until;) expect(await status()).not.toHaveProperty('quiet');
 
     await upgrade('c');
     await expect.poll(status, { timeout: 120_000, interval: 1_000 }).toMatchObject({ quiet: true });

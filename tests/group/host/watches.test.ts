@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { unwrap } from '../../../src/base/outcome.js';
 import { EVENTS_KEPT, EventHistory } from '../../../src/group/host/events.js';
@@ -72,7 +72,7 @@ test('a client that cannot page gets an entry whole, or must read again if it fi
   expect(history.after(2, ALL)).toEqual({ kind: 'missed', upTo: 3 });
 });
 
-test('watches that page, time out and resume in any order get each of their events once', () => {
+test('watches that page, time out and resume in any order get each of their events once', async () => {
   const watched = [ALL, QUIET, { ...ALL, path: 'a' }, { ...ALL, path: 'a' }, { ...ALL, path: 'a1' }];
   const step = fc.oneof(
     fc.record({ name: fc.constantFrom('a', 'b', 'quiet'), count: fc.constantFrom(0, 1, 20, 2_500) }),
@@ -109,5 +109,5 @@ test('watches that page, time out and resume in any order get each of their even
       expect(names(client.got)).toBe(names(expected));
     }
   };
-  fc.assert(fc.property(fc.array(step, { maxLength: 30, size: 'max' }), check), cases(500));
+  await fc.assert(fc.property(fc.array(step, { maxLength: 30, size: 'max' }), check), cases(500));
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeCommand } from '../../../src/group/machine/group-codec.js';
 import { GroupState } from '../../../src/group/machine/group-state.js';
@@ -126,7 +126,7 @@ test('a command whose result was evicted is not reported as executed', () => {
   expect(client.state.nodes('tree').get('/late')).toBeNull();
 });
 
-test('a member restored from a snapshot reaches the same state as one that applied the whole log', () => {
+test('a member restored from a snapshot reaches the same state as one that applied the whole log', async () => {
   const path = fc.constantFrom('/a', '/b', '/a/c', '/a/d', '/a/c/e');
   const version = fc.option(fc.nat(3));
   const value = fc.uint8Array({ maxLength: 3 });
@@ -159,7 +159,7 @@ test('a member restored from a snapshot reaches the same state as one that appli
     answered: fc.nat(10),
     action,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 30 }), fc.nat(30), (commands, cut) => {
       const whole = new GroupState();
       let late = new GroupState();
@@ -189,7 +189,7 @@ test.each(['', 'a', '/', '/a/', '/a//b', '/a/..'])('%j is not a valid path', (pa
 );
 test.each(['/a', '/a b/é', '/.x'])('%j is a path', (path) => expect(wrongPath(path)).toBeNull());
 
-test('a write alone has the same effect as in a batch', () => {
+test('a write alone has the same effect as in a batch', async () => {
   const write = fc.record(
     {
       kind: fc.constantFrom('put', 'put', 'set'),
@@ -200,7 +200,7 @@ test('a write alone has the same effect as in a batch', () => {
     },
     { requiredKeys: ['kind', 'path', 'value', 'version'] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(write), (writes) => {
       const [alone, batched] = [new Nodes(false, [], 16), new Nodes(false, [], 16)];
       for (const [at, change] of writes.entries()) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { sameBytes } from '../../../src/base/byte-codec.js';
 import { encodeCommand } from '../../../src/group/machine/group-codec.js';
@@ -66,7 +66,7 @@ const damaged = fc
 const cut = fc.tuple(command, fc.nat()).map(([bytes, at]) => bytes.subarray(0, at % bytes.length));
 const entry = fc.oneof({ weight: 6, arbitrary: command }, damaged, cut, fc.uint8Array());
 
-test('no entry crashes the state machine, or makes a member that restored a snapshot diverge', () => {
+test('no entry crashes the state machine, or makes a member that restored a snapshot diverge', async () => {
   const check = (entries) => {
     const state = new GroupState(undefined, LIMITS);
     for (const [at, bytes] of entries.entries()) {
@@ -76,7 +76,7 @@ test('no entry crashes the state machine, or makes a member that restored a snap
       expect(sameBytes(restored.snapshot(), state.snapshot())).toBe(true);
     }
   };
-  fc.assert(fc.property(fc.array(entry, { maxLength: 40, size: 'max' }), check), cases(2_000));
+  await fc.assert(fc.property(fc.array(entry, { maxLength: 40, size: 'max' }), check), cases(2_000));
 });
 
 function driven(limits) {

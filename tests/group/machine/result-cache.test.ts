@@ -1,11 +1,11 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ResultCache } from '../../../src/group/machine/result-cache.js';
 
-test('results are found and evicted by client time, even if client times are sparse', () => {
+test('results are found and evicted by client time, even if client times are sparse', async () => {
   const time = fc.oneof(fc.nat(40), fc.nat(5_000));
   const step = fc.record({ kind: fc.constantFrom('add', 'add', 'forgetBelow', 'forgetFirst'), time });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const [answers, model] = [new ResultCache(), new Map()];
       const times = () => [...model.keys()].sort((a, b) => a - b);

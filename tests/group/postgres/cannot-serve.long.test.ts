@@ -124,7 +124,7 @@ test('used-up connections cause no failover', async () => {
   await begin();
   const before = await epoch();
   const refusals = new Set();
-  for (const until = performance.now() + TAKEOVER_MS; performance.now() < until || refusals.size === 0; ) {
+  for (const until = performance.now() + TAKEOVER_MS; performance.now() < until || refusals.size === 0;) {
     await members.connect('a').catch(({ code }) => refusals.add(code) && pause(200));
     expect(await members.statusOf('a', '/primary')).toBe(200);
   }

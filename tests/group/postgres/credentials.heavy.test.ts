@@ -240,7 +240,7 @@ test('a rule that is revoked while no connection is free does not outlast the re
   const clients = [];
   try {
     // Barista's own trial login takes a connection for a moment, so one refusal does not show that clients have all.
-    for (let refusals = 0; refusals < 20; ) {
+    for (let refusals = 0; refusals < 20;) {
       const client = new pg.Client({ ...where, password: 'beans', ssl: { rejectUnauthorized: false } });
       const refusal = await client
         .on('error', () => undefined)

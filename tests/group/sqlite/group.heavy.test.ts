@@ -162,7 +162,7 @@ test('a drop waits for the open transaction, and other calls continue with the n
       await db.all('select * from made limit 1', [], PATIENT).catch(({ code }) => expect(code).toBe('ERR_SQL'));
     }
   });
-  for (let dropped = 0; dropped < 2; ) if (await db.drop(PATIENT)) dropped += 1;
+  for (let dropped = 0; dropped < 2;) if (await db.drop(PATIENT)) dropped += 1;
   isOver = true;
   await Promise.all(work);
   await db.exec('create table if not exists made(number)', PATIENT);

@@ -42,6 +42,10 @@ test('SQL that SQLite would truncate is refused', async () => {
   expect(await db.all('select * from item')).toEqual([]);
 });
 
+test('text that SQL builds with U+0000 is returned whole', async () => {
+  expect(await db.all("select 'a' || char(0) || 'b' as text")).toEqual([{ text: 'a\0b' }]);
+});
+
 onlyLong('a program may make any number of calls at once, which count in their order', async () => {
   await db.exec('create table busy(id integer primary key, n)');
   const numbers = Array.from({ length: 3_000 }, (_, n) => n);

@@ -173,7 +173,7 @@ test('rows, counts and errors are those of plain SQLite, and members have the sa
   };
   plain.exec(SCHEMA);
   carryOut([[SCHEMA, null]]);
-  for (let i = 0; i < STATEMENTS; ) {
+  for (let i = 0; i < STATEMENTS;) {
     // Several clients may come at once.
     const statements = Array.from({ length: below(3) === 0 ? 1 + below(8) : 1 }, () =>
       KINDS[below(KINDS.length)](below),

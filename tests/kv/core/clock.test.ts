@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { put as putOf, replicaOf } from './replicas.js';
 import { DAY, HOUR, MINUTE, put, Site, Sites, UNSET, YEAR } from './sites.js';
@@ -107,9 +107,9 @@ describe('the accept time', () => {
     }
   });
 
-  test('of a restricted replica never leads by more than its clock has', () => {
+  test('of a restricted replica never leads by more than its clock has', async () => {
     const boot = fc.record({ skew: fc.integer({ min: -DAY, max: DAY }), offMs: fc.nat({ max: DAY }) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(boot), (boots) => {
         const sites = Sites.today();
         sites.restricted.add('till');
@@ -132,13 +132,13 @@ describe('the accept time', () => {
     expect(till.leadHours).toBe(0);
   });
 
-  test('never goes back, whatever the wall clock does', () => {
+  test('never goes back, whatever the wall clock does', async () => {
     const skew = fc.oneof(
       fc.integer({ min: -2 * HOUR, max: 2 * HOUR }),
       fc.constantFrom(UNSET, -YEAR, 100 * DAY, YEAR),
     );
     const step = fc.record({ passed: fc.nat({ max: HOUR }), skew, restarts: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step), (steps) => {
         const { sites, till } = started();
         let last = 0;

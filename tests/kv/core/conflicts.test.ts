@@ -53,7 +53,7 @@ function inWords({ key, lost, rule, winner, concurrent }: Conflict<KvOperation>)
 /** All remaining conflicts, `conflictsMax` at a time. */
 function drain(replica: KvReplica, from: ConflictsFrom, prefix = '', conflictsMax = 2) {
   const told: string[] = [];
-  for (let next = from; ; ) {
+  for (let next = from; ;) {
     const reply = ask(replica, next, prefix, conflictsMax);
     expect(reply.conflicts.length).toBeLessThanOrEqual(conflictsMax);
     told.push(...reply.conflicts.map(inWords));
@@ -288,7 +288,7 @@ describe('conflicts read from a cursor', () => {
     b.accept({ ...put('ana', 1, 'k', '0'), after: 9_000 }, 0);
     pull(a, b);
     const pages: number[][] = [];
-    for (let next: ConflictsFrom = START, more = true; more; ) {
+    for (let next: ConflictsFrom = START, more = true; more;) {
       const reply = ask(a, next, '', 65_536);
       pages.push([reply.conflicts.length, reply.total]);
       [next, more] = [on(reply.cursor), reply.more];

@@ -46,7 +46,7 @@ const READS: Record<string, (session: Reader, site: Site) => void> = {
   'a scan from that key': (session, site) => page(session, site, { from: 'k', before: 'l' }),
   'a reverse scan': (session, site) => page(session, site, ALL, { reverse: true }),
   'a watch from the start': (session, { replica, now }) => {
-    for (let [cursor, more] = [START, true]; more; ) {
+    for (let [cursor, more] = [START, true]; more;) {
       const request = { prefix: '', needs: null, changesMax: 10, budgetMs: 0, name: null };
       const reply = replica.reader.watch({ ...request, from: { kind: 'cursor', cursor } }, now);
       session.recordOmissions(reply, () => true);

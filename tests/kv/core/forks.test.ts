@@ -125,7 +125,7 @@ test('a watch that followed the new branch receives the writes of the lost one',
   let cursor = b.replica.reader.watches.standing;
   sites.exchange(office, a, b);
   const keys = [];
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const reply = b.replica.reader.watch(
       { prefix: 'order/', from: { kind: 'cursor', cursor }, changesMax: 1, needs: null },
       sites.now,

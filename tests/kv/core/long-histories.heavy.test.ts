@@ -76,7 +76,7 @@ describe('the work of an operation is less than twice as much with histories ten
       });
       exchange([a.replica, b.replica]);
       let longest = 0;
-      for (let more = true; more; ) {
+      for (let more = true; more;) {
         const step = (): void => {
           more = a.replica.compact(0) && a.replica.status.logSize > 128;
         };

@@ -112,7 +112,7 @@ describe('a log that arrives in several batches', () => {
     const [van, office] = [replicaOf('van'), replicaOf('office')];
     sell(van, 1, 100);
     const received = [];
-    for (let request = office.nextPull('van', { writesMax: 2, bytesMax: 6_000 }); request !== null; ) {
+    for (let request = office.nextPull('van', { writesMax: 2, bytesMax: 6_000 }); request !== null;) {
       const batch = serve(van, request);
       expect(batch.resumed).toBe(received.length > 0);
       received.push(...batch.writes);

@@ -174,7 +174,7 @@ test('a watcher gets each operation, its result and its dependencies, also for c
     const request = { prefix: '', needs: null, changesMax: 100, budgetMs: 0, name: null };
     const told: string[] = [];
     const bases: string[] = [];
-    for (let from = cursor; ; ) {
+    for (let from = cursor; ;) {
       const reply = replica.reader.watch({ ...request, from: { kind: 'cursor', cursor: from } }, 0);
       if (reply.kind !== 'changes') throw new Error(reply.kind);
       for (const { key, stamp, value, basis } of reply.changes) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { foldHistory } from '../../../src/kv/core/keys/key-history.js';
@@ -155,8 +155,8 @@ function known(folded: ReturnType<typeof foldHistory<KvOperation, Uint8Array>>) 
 const RUNS = { numRuns: 2_000 };
 
 describe('compared with the fold', () => {
-  test('the effective writes alone produce the value', () => {
-    fc.assert(
+  test('the effective writes alone produce the value', async () => {
+    await fc.assert(
       fc.property(histories, ([first, ...rest]) => {
         const base = first === undefined || !kvMachine.isBlind(first.operation) ? null : first;
         const history = base === null && first !== undefined ? [first, ...rest] : rest;
@@ -176,8 +176,8 @@ describe('compared with the fold', () => {
     );
   });
 
-  test('omitting an ineffective or overwritten write keeps the value, and each outcome names an existing write', () => {
-    fc.assert(
+  test('omitting an ineffective or overwritten write keeps the value, and each outcome names an existing write', async () => {
+    await fc.assert(
       fc.property(histories, (history) => {
         const value = known(foldHistory(null, history, RULES))?.value;
         const fates = outcomesOf(null, history, RULES).writes;

@@ -68,7 +68,7 @@ describe('the next pull request, computed before the batch is integrated,', () =
     const newcomer = replicaOf('new', NO_WINDOW);
     let ahead: PullRequest | null = null;
     const used: boolean[] = [];
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const next = newcomer.nextPull(a.id, FEW);
       const isUsed = ahead !== null && substitutesFor(ahead, next);
       const request: PullRequest = isUsed && ahead !== null ? ahead : next;

@@ -46,7 +46,7 @@ describe('a duplicate of a write that is compacted elsewhere', () => {
   });
 
   test('counts once if it comes from a peer that has yet to compact the original, while that is staged', () => {
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const request = newcomer.nextPull(a.id, LIMITS);
       const batch = serve(a, request);
       if (batch.store === null) break;

@@ -226,7 +226,7 @@ export function sizes(replicas: readonly KvReplica[]): number[] {
 /** All conflicts that the replica lists. */
 export function conflictsOf(replica: KvReplica): Conflict<KvOperation>[] {
   const all: Conflict<KvOperation>[] = [];
-  for (let from: ConflictsFrom = { kind: 'start' }; ; ) {
+  for (let from: ConflictsFrom = { kind: 'start' }; ;) {
     const reply = replica.reader.conflicts({ prefix: '', from, needs: null, conflictsMax: 100 });
     if (reply.kind !== 'conflicts') throw new Error(`no conflicts: ${JSON.stringify(reply)}`);
     all.push(...reply.conflicts);

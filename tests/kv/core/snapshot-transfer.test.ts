@@ -97,7 +97,7 @@ describe('a replica that lacks the snapshot', () => {
 
   test('claims, replicates and compacts none of it until the tail has arrived', () => {
     const needs = a.seen();
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       more = step(late.replica, a, 3).more;
       if (!more) break;
       expect(late.replica.seen().get(a.origin)).toBe(0);

@@ -23,7 +23,7 @@ export function nameOf({ key, value, stands, reordered, lost }: Change<Uint8Arra
 /** All remaining changes, a few at a time. */
 export function drain(replica: KvReplica, from: WatchCursor, prefix = ''): { told: string[]; cursor: WatchCursor } {
   const told: string[] = [];
-  for (let cursor = from; ; ) {
+  for (let cursor = from; ;) {
     const reply = ask(replica, on(cursor), prefix, 2);
     told.push(...reply.changes.map(nameOf));
     cursor = reply.cursor;

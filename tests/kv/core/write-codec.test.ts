@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeWrites, encodeWrites, NO_REFERENCE } from '../../../src/kv/core/keys/write-codec.js';
 import { kvMachine } from '../../../src/kv/machine/kv.js';
@@ -45,8 +45,8 @@ const encodable = fc
     };
   });
 
-test('writes are decoded as they were', () => {
-  fc.assert(
+test('writes are decoded as they were', async () => {
+  await fc.assert(
     fc.property(encodable, ({ writes, reference }) => {
       expect(decodeWrites(encodeWrites(writes, codec, reference), codec, reference)).toEqual(writes);
     }),
@@ -69,10 +69,10 @@ test('a value that is nearly that of the base takes a few bytes', () => {
   expect([bytes.length < 30, decodeWrites(bytes, codec, reference)]).toEqual([true, [write]]);
 });
 
-test('changed or truncated bytes give writes or a RangeError', () => {
+test('changed or truncated bytes give writes or a RangeError', async () => {
   const changes = fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { maxLength: 4 });
   const damage = fc.tuple(changes, fc.option(fc.nat(), { freq: 2 }));
-  fc.assert(
+  await fc.assert(
     fc.property(encodable, fc.array(damage, { minLength: 20, maxLength: 20 }), ({ writes, reference }, damages) => {
       const sound = encodeWrites(writes, codec, reference);
       for (const [changed, length] of sound.length === 0 ? [] : damages) {

@@ -124,7 +124,7 @@ describe('the driver', () => {
     const a = world.start('a');
     for (let i = 0; i < 25; i++) world.put(a, `k${String(i).padStart(2, '0')}`);
     const keys: string[] = [];
-    for (let after: string | null = null, more = true; more; ) {
+    for (let after: string | null = null, more = true; more;) {
       const page = world.answer<{ entries: readonly { key: string }[]; more: boolean }>((done) =>
         a.line.store({ after, entriesMax: 7 }, 1_000, done),
       );

@@ -23,7 +23,7 @@ function newRace(batch = logUpTo(100)) {
   const resumed = [];
   /** Lets time pass, in which the leader delivers at this rate. */
   const pass = (ms, bytesPerMs) => {
-    for (const until = scheduler.now + ms; scheduler.now < until; ) {
+    for (const until = scheduler.now + ms; scheduler.now < until;) {
       const next = scheduler.now + 100;
       scheduler.after(100, () => leader.delivered(REQUEST, batch, 100 * bytesPerMs));
       while (scheduler.now < next) scheduler.step();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { checkOperation, type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 
@@ -122,8 +122,8 @@ test('a set operation or a put-if-absent can find that its effect already holds'
   expect(['x', 'y'].map((before) => isMet(before, { kind: 'putIfAbsent', value: bytes('x') }))).toEqual([true, false]);
 });
 
-test('a run of operations gives the same value as applying them one by one', () => {
-  fc.assert(
+test('a run of operations gives the same value as applying them one by one', async () => {
+  await fc.assert(
     fc.property(fc.array(operation, { maxLength: 30 }), (operations) => {
       let value: string | null = null;
       for (const one of operations) [value] = run(value, one);
@@ -132,9 +132,9 @@ test('a run of operations gives the same value as applying them one by one', () 
   );
 });
 
-test('operations round-trip through the disk format', () => {
+test('operations round-trip through the disk format', async () => {
   const { kindOf, bodyOf, decode } = kvOperationCodec;
-  fc.assert(
+  await fc.assert(
     fc.property(operation, (one) => {
       expect(kvMachine.equal(decode(kindOf(one), bodyOf(one)), one)).toBe(true);
     }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   checkOperation,
@@ -231,7 +231,7 @@ describe('an exact merge', () => {
   });
 
   // It treats numbers as opaque strings, so it must handle them as the other merge handles the same number of strings.
-  test('gives the same values as a merge that parses them', () => {
+  test('gives the same values as a merge that parses them', async () => {
     const number = fc.constantFrom('0', '-0', '9007199254740993', '1e400', '-1.50', '0.1E+1');
     const document = fc.letrec((tie) => ({
       value: fc.oneof({ maxDepth: 3 }, number, tie('object'), tie('array')),
@@ -246,7 +246,7 @@ describe('an exact merge', () => {
     const asTexts = (json: string): string =>
       json.replaceAll(/(?<=^|[:,[])-?\d[^,\]}]*/g, (written) => `"#${written}"`);
     const procedures = fc.constantFrom('json-merge-patch@1', 'add-to-list@1');
-    fc.assert(
+    await fc.assert(
       fc.property(procedures, document, document, (procedure, before, value) => {
         const exact = run(before, accepted(merge(procedure, value))) ?? '';
         const read = run(asTexts(before), merge(procedure, asTexts(value))) ?? '';
@@ -256,7 +256,7 @@ describe('an exact merge', () => {
     );
   });
 
-  test('compares numbers like arbitrary-precision integers scaled by the same power of ten', () => {
+  test('compares numbers like arbitrary-precision integers scaled by the same power of ten', async () => {
     const power = 10n ** 60n;
     const decimal = fc.tuple(
       fc.bigInt({ min: -power, max: power }),
@@ -266,7 +266,7 @@ describe('an exact merge', () => {
     const written = ([digits, exponent, zeros]: readonly [bigint, number, number]) =>
       `${digits}.${'0'.repeat(zeros + 1)}e${exponent}`;
     const exactly = ([digits, exponent]: readonly [bigint, number, number]) => digits * 10n ** BigInt(exponent + 3);
-    fc.assert(
+    await fc.assert(
       fc.property(decimal, decimal, (a, b) => {
         const higher = exactly(b) > exactly(a) ? b : a;
         expect(run(written(a), accepted(merge('highest@1', written(b))))).toBe(written(higher));
@@ -338,9 +338,9 @@ describe('without the procedure', () => {
   });
 });
 
-test('a merge round-trips through the disk format', () => {
+test('a merge round-trips through the disk format', async () => {
   const { kindOf, bodyOf, decode } = kvOperationCodec;
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom('keep-both@1', 'a@999999999', `${'z'.repeat(64)}@1`),
       fc.uint8Array(),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
 import { describeMismatch, mayMismatch } from '../../../src/kv/machine/type-mismatch.js';
@@ -41,8 +41,8 @@ const OPERATIONS: readonly KvOperation[] = [
 ];
 
 describe('the reason why an operation does not apply', () => {
-  test('is given only if the operation changes nothing', () => {
-    fc.assert(
+  test('is given only if the operation changes nothing', async () => {
+    await fc.assert(
       fc.property(fc.constantFrom(...OPERATIONS), fc.constantFrom(undefined, ...TEXTS), (operation, text) => {
         const current = text === undefined ? undefined : bytes(text);
         const why = describeMismatch(operation, current);

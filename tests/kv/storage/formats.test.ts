@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../src/base/byte-codec.js';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
@@ -71,8 +71,8 @@ const base = fc.oneof(
 );
 
 describe('the disk format', () => {
-  test('reads back as it was written', () => {
-    fc.assert(
+  test('reads back as it was written', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.oneof(time, text, fc.uint8Array())), (items) => {
         const writer = new ByteWriter();
         for (const item of items) {
@@ -91,9 +91,9 @@ describe('the disk format', () => {
     );
   });
 
-  test('leaves an encoded buffer unchanged by later writes', () => {
+  test('leaves an encoded buffer unchanged by later writes', async () => {
     const pieces = fc.array(fc.record({ bytes: fc.uint8Array({ maxLength: 200 }), isKept: fc.boolean() }));
-    fc.assert(
+    await fc.assert(
       fc.property(pieces, fc.integer({ min: 1, max: 64 }), (written, bytesMin) => {
         const writer = new ByteWriter(bytesMin);
         const kept: { readonly cut: Uint8Array; readonly bytes: Uint8Array }[] = [];
@@ -108,9 +108,9 @@ describe('the disk format', () => {
     );
   });
 
-  test('changes and entries read back as they were written', () => {
+  test('changes and entries read back as they were written', async () => {
     const format = new RecordFormat(kvOperationCodec, dictionary);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(write), fc.option(base), fc.nat(), (history, base, position) => {
         const arena = new EntryArena();
         const entry = format.encodeEntry({ base, history }, arena);
@@ -142,9 +142,9 @@ describe('the disk format', () => {
     );
   });
 
-  test('the entry of a first write is found behind a key of any length', () => {
+  test('the entry of a first write is found behind a key of any length', async () => {
     const format = new RecordFormat(kvOperationCodec, dictionary);
-    fc.assert(
+    await fc.assert(
       fc.property(write, fc.string({ unit: 'grapheme', size: 'xlarge' }), (one, key) => {
         const arena = new EntryArena();
         const entry = entryOfFirst(arena.at(format.encodeFirst({ ...one, key }, arena)));
@@ -153,18 +153,18 @@ describe('the disk format', () => {
     );
   });
 
-  test('replica metadata reads back as it was written', () => {
+  test('replica metadata reads back as it was written', async () => {
     const format = new RecordFormat(kvOperationCodec, dictionary);
-    fc.assert(
+    await fc.assert(
       fc.property(state, (kept) => {
         expect(format.decodeState(format.encodeState(kept))).toEqual(kept);
       }),
     );
   });
 
-  test('a state whose compaction part is damaged is refused', () => {
+  test('a state whose compaction part is damaged is refused', async () => {
     const format = new RecordFormat(kvOperationCodec, dictionary);
-    fc.assert(
+    await fc.assert(
       fc.property(earlierState, additions, (earlier, added) => {
         const bytes = format.encodeState({ ...earlier, ...added });
         expect(() => format.decodeState(bytes.with(-1, 0x20))).toThrow();
@@ -172,7 +172,7 @@ describe('the disk format', () => {
     );
   });
 
-  test('checkpoint metadata reads back as it was written', () => {
+  test('checkpoint metadata reads back as it was written', async () => {
     const meta = fc.record({
       segment: time,
       from: time,
@@ -185,7 +185,7 @@ describe('the disk format', () => {
       seen: fc.array(fc.tuple(fc.nat(), time)),
       state: fc.uint8Array(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(meta, (kept) => {
         expect(decodeMeta(encodeMeta(kept))).toEqual(kept);
       }),
@@ -194,9 +194,9 @@ describe('the disk format', () => {
     expect(() => decodeMeta(other)).toThrow(expect.objectContaining({ code: 'ERR_CORRUPT' }));
   });
 
-  test('invalid bytes throw only RangeError', () => {
+  test('invalid bytes throw only RangeError', async () => {
     const format = new RecordFormat(kvOperationCodec, dictionary);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         for (const read of [
           () => format.decodeChange(bytes),
@@ -213,9 +213,9 @@ describe('the disk format', () => {
     );
   });
 
-  test('an invalid entry throws only ERR_CORRUPT, and names its key', () => {
+  test('an invalid entry throws only ERR_CORRUPT, and names its key', async () => {
     const format = new RecordFormat(kvOperationCodec, dictionary);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         const entry = { bytes, start: 0, end: bytes.length };
         for (const read of [

@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { KeyTable } from '../../../src/base/maps.js';
 
 describe('a table of keys', () => {
-  test('behaves like a map', () => {
-    fc.assert(
+  test('behaves like a map', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.string({ maxLength: 3 }), fc.nat()), { maxLength: 3_000 }), (entries) => {
         const table = new KeyTable<number>();
         for (const [key, value] of entries) table.set(key, value);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SortedMap } from '../../../src/base/maps.js';
 import { afterTime, compareRunPositions } from '../../../src/kv/core/model/write.js';
@@ -11,9 +11,9 @@ const step = fc.record({
   key: fc.constantFrom('a', 'b', 'c', '\uffff', '\u{10000}'),
 });
 
-test('a run map and its open cursor behave like a sorted map of positions', () => {
+test('a run map and its open cursor behave like a sorted map of positions', async () => {
   const steps = fc.array(step, { maxLength: 120, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 6 }), steps, (chunkLength, all) => {
       const map = new RunMap(chunkLength);
       const model = new SortedMap(compareRunPositions);

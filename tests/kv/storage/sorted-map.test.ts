@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { compareKeys } from '../../../src/base/ids.js';
 import { byNumber, SortedMap } from '../../../src/base/maps.js';
@@ -55,9 +55,9 @@ describe('a sorted map', () => {
 });
 
 describe('sorted keys', () => {
-  test('are those of the map, in order', () => {
+  test('are those of the map, in order', async () => {
     const steps = fc.array(fc.tuple(fc.nat(30), fc.constantFrom('set', 'set', 'delete', 'look')), { maxLength: 200 });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (changes) => {
         const map = new Map<string, null>();
         const keys = new SortedKeys(map);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { argumentsOf, commandNamed, restAt } from '../../../master/commands/commands.js';
 import { lexLine } from '../../../master/parsing/script.js';
 import { TTL_MS_MAX } from '../../../src/base/limits.js';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BaristaError } from '../../../src/base/errors.js';
 import type { Plan } from '../../../src/lab/sim/plan.js';
@@ -16,8 +16,8 @@ function messageOf(...lines: readonly string[]): string {
 }
 
 describe('a plan as a script', () => {
-  it('reads as it was written, whatever it holds', () => {
-    fc.assert(
+  it('reads as it was written, whatever it holds', async () => {
+    await fc.assert(
       fc.property(anyPlan, (plan) => {
         expect(readPlan(writePlan(plan))).toEqual(plan);
       }),

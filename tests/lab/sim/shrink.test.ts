@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import type { Action } from '../../../src/lab/sim/actions.js';
@@ -119,8 +119,8 @@ describe('shrinking', () => {
     expect(shrink(plan, (other) => other === plan, RUNS).plan).toBe(plan);
   });
 
-  it('tries only consistent plans, and ends with one that fails', () => {
-    fc.assert(
+  it('tries only consistent plans, and ends with one that fails', async () => {
+    await fc.assert(
       fc.property(anyPlan, fc.nat(), (plan, salt) => {
         const fails = (other: Plan): boolean => other === plan || (JSON.stringify(other).length * 7 + salt) % 3 === 0;
         const tried: Plan[] = [];

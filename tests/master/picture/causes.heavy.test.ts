@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { draw } from './draw.js';
 
@@ -53,7 +53,7 @@ test('no picture shows a write before its way there', async () => {
     ...['sleep 3', 'sleep 900', 'sync b c', 'sync b a', 'stabilize', 'breakConnection b c', 'createConnection b c'],
   );
   const options = fc.constantFrom(PERIODIC, '--anti-entropy 20ms', '--anti-entropy 20ms --delay 10ms');
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.shuffledSubarray(CHAIN, { minLength: 4 }),
     options,
     fc.array(step, { maxLength: 12, size: 'max' }),

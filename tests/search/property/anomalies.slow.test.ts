@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { GUARANTEES } from '../../../src/kv/core/sessions/session.js';
 import { judged } from '../../master/judged.js';
@@ -75,7 +75,7 @@ function scriptsOf(forms) {
 // Both runs are the same up to the first refusal, so the sessions are an oracle that shares no code with the checker.
 test('the first anomaly is at the line that its guarantee refuses', LIMIT, async () => {
   const met = new Set();
-  const property = fc.asyncProperty(scriptsOf(PLAIN), async (script) => {
+  const property = fc.property(scriptsOf(PLAIN), async (script) => {
     const { anomalies } = await judged(script, ['--guarantees', 'none']);
     for (const guarantee of GUARANTEES) {
       const { refusals } = await judged(script, ['--guarantees', guarantee]);
@@ -89,7 +89,7 @@ test('the first anomaly is at the line that its guarantee refuses', LIMIT, async
 
 test('up to the first refusal, a run without guarantees has an anomaly just where they refuse', LIMIT, async () => {
   const kinds = new Set();
-  const property = fc.asyncProperty(scriptsOf(PLAIN), fc.subarray(GUARANTEES), async (script, some) => {
+  const property = fc.property(scriptsOf(PLAIN), fc.subarray(GUARANTEES), async (script, some) => {
     const { anomalies } = await judged(script, ['--guarantees', 'none']);
     const [first] = (await judged(script, ['--guarantees', 'causal'])).refusals;
     expect(anomalies[0]?.line).toBe(first);
@@ -104,7 +104,7 @@ test('up to the first refusal, a run without guarantees has an anomaly just wher
 });
 
 test('faults, clocks, compaction and devices cause no false violation', LIMIT, async () => {
-  const property = fc.asyncProperty(
+  const property = fc.property(
     scriptsOf([...PLAIN, ...PLAIN, ...ROUGH]),
     fc.subarray(OPTIONS),
     fc.subarray(GUARANTEES),

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
 import { OPERATIONS, play, playStory, withOperation } from './conflict-steps.js';
@@ -49,19 +49,25 @@ const mixes = (options) =>
   );
 const LONG = { timeout: 3_600_000 };
 
-test('each replica lists the conflicts of the whole history, and each reader receives them', LONG, () => {
-  fc.assert(fc.property(mixes(), play), search);
+test('each replica lists the conflicts of the whole history, and each reader receives them', LONG, async () => {
+  await fc.assert(
+    fc.property(mixes(), (steps) => play(steps)),
+    search,
+  );
 });
 
-test('replicas list the same conflicts when devices write offline', LONG, () => {
-  fc.assert(fc.property(mixes({ hasDevices: true }), play), search);
+test('replicas list the same conflicts when devices write offline', LONG, async () => {
+  await fc.assert(
+    fc.property(mixes({ hasDevices: true }), (steps) => play(steps)),
+    search,
+  );
 });
 
 // A long history soon overwrites each key, and so rarely compacts one that has expired or was never written.
 test(
   'replicas list the same conflicts if one compacts the first writes of a key while a device is offline',
   LONG,
-  () => {
+  async () => {
     const scenes = fc.subarray(ALL, { minLength: 2, maxLength: 4 }).chain((names) => {
       const operation = fc.constantFrom(...names);
       const step = fc.oneof(
@@ -74,12 +80,15 @@ test(
         .tuple(steps, replica, steps)
         .map(([before, at, after]) => [...before, { kind: 'sync' }, { kind: 'compact', at }, ...after]);
     });
-    fc.assert(fc.property(scenes, play), search);
+    await fc.assert(
+      fc.property(scenes, (steps) => play(steps)),
+      search,
+    );
   },
 );
 
 // An interrupted pull delivers different writes if some are pruned, so the two clusters would not do the same.
-test('a cluster that prunes and compacts lists the same conflicts as one that does neither', LONG, () => {
+test('a cluster that prunes and compacts lists the same conflicts as one that does neither', LONG, async () => {
   const compare = (steps) => {
     const [pruned, whole] = [new World('pruned'), new World('whole')];
     for (const step of steps.map(withOperation)) {
@@ -93,7 +102,7 @@ test('a cluster that prunes and compacts lists the same conflicts as one that do
       expect(lists).toEqual(whole.lists().map((list, at) => list.filter(({ name }) => !isDropped(name, at))));
     }
   };
-  fc.assert(fc.property(mixes({ isCut: false }), compare), search);
+  await fc.assert(fc.property(mixes({ isCut: false }), compare), search);
 });
 
 const STORIES = readFileSync(new URL('conflict-stories.txt', import.meta.url), 'utf8')

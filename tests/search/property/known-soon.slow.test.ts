@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Outcome } from '../../../src/base/outcome.js';
 import type { UpdateNotice } from '../../../src/kv/core/messages/messages.js';
@@ -139,8 +139,8 @@ describe('the replication state of a write', () => {
     ['a mesh of 12', mesh(12)],
   ])('is known about as soon as it is true, in %s', (_, graph) => checkSoon(graph));
 
-  test('is known about as soon as it is true, however replicas are linked, and costs nothing afterwards', () => {
-    fc.assert(fc.property(graph, checkSoon), cases(60));
+  test('is known about as soon as it is true, however replicas are linked, and costs nothing afterwards', async () => {
+    await fc.assert(fc.property(graph, checkSoon), cases(60));
   });
 
   test('is known with one member absent, and counts the remaining holders', () => {
@@ -161,7 +161,7 @@ describe('the replication state of a write', () => {
     expect(fleet.wait({ holders: 10, stable: true })).toMatchObject({ state: { stable: true } });
   });
 
-  test('is not stable until every member holds all writes that precede it, whoever writes meanwhile', () => {
+  test('is not stable until every member holds all writes that precede it, whoever writes meanwhile', async () => {
     const step = fc.record({ writer: fc.nat({ max: 1_000 }), pauseMs: fc.nat({ max: 3 * DELAY_MS }) });
     const check = (graph: Graph, steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : never)[]): void => {
       const fleet = new Fleet(graph);
@@ -191,6 +191,6 @@ describe('the replication state of a write', () => {
       world.sleep(25_000);
       expect(answered).toBe(steps.length);
     };
-    fc.assert(fc.property(graph, fc.array(step, { minLength: 1, maxLength: 12 }), check), cases(60));
+    await fc.assert(fc.property(graph, fc.array(step, { minLength: 1, maxLength: 12 }), check), cases(60));
   });
 });

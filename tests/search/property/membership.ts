@@ -514,7 +514,7 @@ class History {
   /** Restores a backup into a newly initialized replica, as `barista restore` does. */
   #restore(node: Node, backup: BundlePeer): void {
     const maker = originOf('backup' as ReplicaId, 1);
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const request = node.replica.nextPull(replicaIdOf(maker), { writesMax: 3, bytesMax: 1_000_000, report: true });
       node.keep();
       const batch = answerOf(backup, request);

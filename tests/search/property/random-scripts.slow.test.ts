@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
 import { Model } from './model.js';
@@ -84,7 +84,7 @@ for (const tieBreak of ['higher', 'lower'] as const) {
     timeout: 600_000,
   }, async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 80, size: 'max' }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 80, size: 'max' }), async (steps) => {
         const model = new Model(tieBreak);
         const lines = play(steps, model);
         const { output } = await runSimulated(lines, { tieBreak });

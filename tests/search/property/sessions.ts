@@ -263,7 +263,7 @@ class History {
     const asked = { prefix, needs: session.readRange(isIn), changesMax: this.#pick([1, 100]), budgetMs: 0, name: null };
     const present = new Set<string>();
     let cursor: WatchCursor = START;
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const reply = node.replica.reader.watch({ ...asked, from: { kind: 'cursor', cursor } }, this.#now);
       if (reply.kind !== 'changes') return null;
       session.recordOmissions(reply, isIn);

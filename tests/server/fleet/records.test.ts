@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { FleetRecords } from '../../../src/server/fleet/records.js';
 import { fleetTable } from '../../../src/server/fleet/table.js';
@@ -28,7 +28,7 @@ function pull(all, from, to, delivered = 2) {
   return (request ?? reply) !== undefined;
 }
 
-test('a chain of one-way links converges after any losses and restarts, and then sends nothing', () => {
+test('a chain of one-way links converges after any losses and restarts, and then sends nothing', async () => {
   const ids = ['a', 'b', 'c', 'd'];
   const step = fc.tuple(fc.constantFrom('publish', 'wipe', 'restart', 'forget', 0, 1, 2, 2, 2), fc.nat(3));
   const property = fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
@@ -53,7 +53,7 @@ test('a chain of one-way links converges after any losses and restarts, and then
     for (const id of ids)
       expect(Object.fromEntries(all[id].all().map((it) => [it.author, it.facts.release]))).toEqual(releases);
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 test('a restricted peer neither gets nor changes the records of others', () => {

@@ -47,8 +47,8 @@ async function page(port, path, init = {}) {
 }
 
 async function isLoaded({ server }) {
-  const answer = once(server, 'message');
-  server.send('?');
+  const answer = once(server.nodeChildProcess, 'message');
+  server.nodeChildProcess.send('?');
   return (await answer)[0];
 }
 

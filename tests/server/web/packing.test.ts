@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { deflateRawSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { PORTABLE_DEFLATE } from '../../../src/device/portable-deflate.js';
@@ -18,7 +18,7 @@ const forged = (size, plain) => Buffer.concat([Buffer.of(size >> 16, size >> 8, 
 test.each([
   ['zlib', 'portable'],
   ['portable', 'zlib'],
-])('what %s packs, %s unpacks', (from, to) => {
+])('what %s packs, %s unpacks', async (from, to) => {
   const piece = fc.oneof(
     fc.string({ unit: 'grapheme', minLength: 1 }),
     fc.constant('{"type":"state","changes":[]}'),
@@ -26,7 +26,7 @@ test.each([
     fc.uint8Array({ minLength: 1, maxLength: 9_000, size: 'max' }).map((it) => Buffer.from(it).toString('latin1')),
   );
   const messages = fc.array(fc.array(piece, { minLength: 1, maxLength: 3 }), { maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(messages, (all) => {
       const [sender, receiver] = [new Packing(CODECS[from]), new Packing(CODECS[to])];
       return [...all, ...all].every(

@@ -1,7 +1,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { UnsecuredJWT } from 'jose';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SILENT_LOG } from '../../../src/base/log.js';
@@ -36,14 +36,14 @@ describe('templates', () => {
     expect(() => parseTemplate(template)).toThrow(expect.objectContaining({ code: 'ERR_OPTION' }));
   });
 
-  test("no claim reaches into another's prefix", () => {
+  test("no claim reaches into another's prefix", async () => {
     const claim = fc.string({
       unit: fc.constantFrom('a', '/', '%', '2F', '25', '\0', '00'),
       minLength: 1,
       maxLength: 4,
     });
     const prefixOf = (sub) => expand('u/{sub}/', { sub })[0];
-    fc.assert(fc.property(claim, claim, (a, b) => a === b || !prefixOf(a).startsWith(prefixOf(b))));
+    await fc.assert(fc.property(claim, claim, (a, b) => a === b || !prefixOf(a).startsWith(prefixOf(b))));
   });
 
   test('array claims cannot multiply without limit', () => {

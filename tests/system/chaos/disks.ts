@@ -44,7 +44,7 @@ export function mountSmallDisk(path: string, mib = SMALL_DISK_MIB): SmallDisk | 
 function fill(ballast: string): void {
   const file = openSync(ballast, 'a');
   try {
-    for (let size = 1024 * 1024; size >= 1; ) {
+    for (let size = 1024 * 1024; size >= 1;) {
       try {
         if (writeSync(file, Buffer.alloc(size)) < size) size = Math.floor(size / 2);
       } catch {

@@ -15,7 +15,7 @@ test('frame boundaries are tracked however the stream is chunked', () => {
     const ends = new Set(frames.map((_, i) => Buffer.concat(frames.slice(0, i + 1)).length));
     const stream = Buffer.concat(frames);
     const position = new FramePosition();
-    for (let at = 0; at < stream.length; ) {
+    for (let at = 0; at < stream.length;) {
       const length = Math.min(1 + random.below(50), stream.length - at);
       position.pass(stream.subarray(at, at + length));
       at += length;

@@ -13,7 +13,7 @@ export class FramePosition {
   }
 
   pass(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       if (this.#lengthBytes < LENGTH_BYTES) {
         this.#length = this.#length * 256 + (bytes[at] as number);
         this.#lengthBytes += 1;

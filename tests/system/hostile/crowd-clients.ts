@@ -199,7 +199,7 @@ export async function flood(address: Address, perSecond: number | null, duration
     if (perSecond === null) client.ask();
     return client;
   });
-  for (let sent = 0; !isOver(); ) {
+  for (let sent = 0; !isOver();) {
     const due = ((performance.now() - startedAt) / 1_000) * (perSecond ?? 0);
     for (; sent < due; sent++) clients[sent % clients.length]?.ask();
     await delay(5);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { checkId, checkKey, checkValue } from '../../../src/base/checks.js';
 import { BaristaError, isErrorCode } from '../../../src/base/errors.js';
@@ -54,15 +54,15 @@ const CALL_BYTES_MAX = 4_096;
 const REPLY_BYTES_MAX = 8_192;
 
 /** What frames are made from. Large values are drawn again, so that every seed has 30 frames of each method. */
-function sampled<T>(values: fc.Arbitrary<T>, encoded: (value: T) => Buffer, bytesMax = CALL_BYTES_MAX): Buffer[] {
+function sampled<T>(values: fc.Arbitrary<T>, encoded: (value: T) => Buffer, bytesMax = CALL_BYTES_MAX) {
   const frames = values.map(encoded).filter((bytes) => bytes.length < bytesMax);
   return fc.sample(frames, { seed: SEED, numRuns: 30 });
 }
 
-const calls = <Request>(method: Method<Request, unknown>, values: fc.Arbitrary<Request>): Buffer[] =>
+const calls = <Request>(method: Method<Request, unknown>, values: fc.Arbitrary<Request>) =>
   sampled(values, (value) => callFrame(method, value));
 
-const replies = <Request, Reply>(method: Method<Request, Reply>, values: fc.Arbitrary<Reply>): Buffer[] =>
+const replies = <Request, Reply>(method: Method<Request, Reply>, values: fc.Arbitrary<Reply>) =>
   sampled(
     values,
     (value) => frame(message(method.name, encode(method.result, succeed(value)), 1, MessageType.reply)),
@@ -72,25 +72,25 @@ const replies = <Request, Reply>(method: Method<Request, Reply>, values: fc.Arbi
 const CALL_FRAMES: readonly Buffer[] = [
   ...CALLS.map((it) => it.frame),
   ...METHOD_NAMES.map((method) => call(method, struct(REQUESTS[method]))),
-  ...calls(METHODS.get, arbitrary.getRequest),
-  ...calls(METHODS.pull, arbitrary.pullRequest),
-  ...calls(METHODS.news, arbitrary.newsRequest),
-  ...calls(METHODS.link, arbitrary.linkRequest),
-  ...calls(METHODS.stabilize, arbitrary.stabilizeRequest),
-  ...calls(METHODS.store, arbitrary.storeRequest),
-  ...calls(METHODS.log, arbitrary.logRequest),
-  ...sampled(arbitrary.putRequest, (value) => callFrame(METHODS.put, value)),
-  ...sampled(arbitrary.deleteRequest, (value) => callFrame(METHODS.remove, value)),
+  ...(await calls(METHODS.get, arbitrary.getRequest)),
+  ...(await calls(METHODS.pull, arbitrary.pullRequest)),
+  ...(await calls(METHODS.news, arbitrary.newsRequest)),
+  ...(await calls(METHODS.link, arbitrary.linkRequest)),
+  ...(await calls(METHODS.stabilize, arbitrary.stabilizeRequest)),
+  ...(await calls(METHODS.store, arbitrary.storeRequest)),
+  ...(await calls(METHODS.log, arbitrary.logRequest)),
+  ...(await sampled(arbitrary.putRequest, (value) => callFrame(METHODS.put, value))),
+  ...(await sampled(arbitrary.deleteRequest, (value) => callFrame(METHODS.remove, value))),
 ].filter((bytes) => bytes.length < CALL_BYTES_MAX);
 
 const REPLY_FRAMES: readonly Buffer[] = [
-  ...replies(METHODS.pull, arbitrary.pullBatch),
-  ...replies(METHODS.get, arbitrary.getReply),
-  ...replies(METHODS.put, arbitrary.writeReply),
-  ...replies(METHODS.status, arbitrary.status),
-  ...replies(METHODS.stabilize, arbitrary.stabilizeReply),
-  ...replies(METHODS.store, arbitrary.storeReply),
-  ...replies(METHODS.log, arbitrary.logReply),
+  ...(await replies(METHODS.pull, arbitrary.pullBatch)),
+  ...(await replies(METHODS.get, arbitrary.getReply)),
+  ...(await replies(METHODS.put, arbitrary.writeReply)),
+  ...(await replies(METHODS.status, arbitrary.status)),
+  ...(await replies(METHODS.stabilize, arbitrary.stabilizeReply)),
+  ...(await replies(METHODS.store, arbitrary.storeReply)),
+  ...(await replies(METHODS.log, arbitrary.logReply)),
 ];
 
 /** Batches that a replica would take, as replies to call 1. */

@@ -187,7 +187,7 @@ export class Target {
   async dump(): Promise<Dump> {
     const { links: _links, unmet: _unmet, notices: _notices, noticeCodes: _codes, ...status } = await this.status();
     const store: [string, string][] = [];
-    for (let after: string | null = null, more = true; more; ) {
+    for (let after: string | null = null, more = true; more;) {
       const request = { after, entriesMax: 10_000 };
       const page = await this.ask<StoreReply<Uint8Array>>((replica, timeoutMs, done) =>
         replica.store(request, timeoutMs, done),
@@ -197,7 +197,7 @@ export class Target {
       after = page.entries.at(-1)?.key ?? null;
     }
     const log: string[] = [];
-    for (let after: AcceptStamp | null = null, more = true; more; ) {
+    for (let after: AcceptStamp | null = null, more = true; more;) {
       const request = { after, writesMax: 10_000 };
       const page = await this.ask<LogReply<KvOperation>>((replica, timeoutMs, done) =>
         replica.log(request, timeoutMs, done),

@@ -9,14 +9,7 @@ export const MASTER_FIXTURE = fixture('master.mjs');
 export const BARISTA: Command = [process.execPath, CLI];
 
 type Misbehaviour =
-  | 'dies-at-start'
-  | 'fails'
-  | 'says-nothing'
-  | 'says-nonsense'
-  | 'endless-line'
-  | 'floods'
-  | 'dies-later'
-  | 'busy';
+  'dies-at-start' | 'fails' | 'says-nothing' | 'says-nonsense' | 'endless-line' | 'floods' | 'dies-later' | 'busy';
 
 export function misbehaving(how: Misbehaviour): Command {
   return [process.execPath, fixture('misbehaving-replica.mjs'), how];

@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { folderInPackage } from '../../support/package-folder.js';
@@ -13,6 +14,9 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 function unpacked(commit: string, archive = 'barista', file = 'dist/src/bin/main.cjs'): string {
   const folder = folderInPackage(commit);
   execFileSync('tar', ['-xzf', join(ROOT, `tests/system/releases/release-${commit}/${archive}.tar.gz`), '-C', folder]);
+  // The releases have an older SQLite than the checkout, and a mixed group must work with both.
+  mkdirSync(join(folder, 'node_modules/@photostructure'), { recursive: true });
+  symlinkSync(join(ROOT, 'node_modules/released-sqlite'), join(folder, 'node_modules/@photostructure/sqlite'));
   return join(folder, file);
 }
 

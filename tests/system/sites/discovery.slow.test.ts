@@ -108,7 +108,7 @@ test.runIf(hasNetworks)('false announcements and malformed packets neither redir
   await b.start();
   await a.ask('put order/1 tea --replicated 2');
   expect([await a.links(), await b.links(), await c.links()]).toEqual([['b=10.2.0.2'], ['a=10.2.0.1'], []]);
-  expect(stranger.exitCode).toBe(null);
+  expect(stranger.nodeChildProcess.exitCode).toBe(null);
 });
 
 test.runIf(hasNetworks)(

@@ -28,7 +28,7 @@ const TRIAL_BYTES = 8_192;
 /** One failed login proves nothing: a user may have terminated its session. */
 const FAILED_LOGINS_MAX = 2;
 
-/** The errors of a disk that accepts no writes. Node.js 20 has no name for EDQUOT. */
+/** The errors of a disk that accepts no writes. Node.js has no name for EDQUOT. */
 const UNWRITABLE = /^(?:ENOSPC|EDQUOT|EROFS|EIO|EFBIG|EACCES|UNKNOWN|Unknown system error)/;
 /** The errors of a login that a restart repairs: the socket is gone, or a shutdown by hand waits for Barista's session. */
 const NOT_LISTENING = ['ENOENT', 'ECONNREFUSED', CANNOT_CONNECT_NOW];

@@ -43,7 +43,7 @@ export function endOfRecord(path: string, start: Lsn, segmentBytes: number, lsn:
       at + (at % segmentBytes === 0 ? FIRST_HEADER_BYTES : at % pageBytes === 0 ? HEADER_BYTES : 0);
 
     let end = afterHeader(lsn);
-    for (let left = read(new Uint32Array(1), end - start); left > 0; ) {
+    for (let left = read(new Uint32Array(1), end - start); left > 0;) {
       end = afterHeader(end);
       const bytes = Math.min(left, pageBytes - (end % pageBytes));
       end += bytes;

@@ -94,7 +94,7 @@ const FRAME_BYTES = 8 * 1024 * 1024;
 /** Encodes commands into frames. The process executes each frame as one batch, however many reads deliver it. */
 export function encodeSqlCommands(commands: readonly SqlCommand[]): readonly Uint8Array[] {
   const frames: Uint8Array[] = [];
-  for (let at = 0; at < commands.length; ) {
+  for (let at = 0; at < commands.length;) {
     frames.push(
       framed((writer) => {
         while (at < commands.length && writer.length < FRAME_BYTES) writeCommand(writer, commands[at++] as SqlCommand);

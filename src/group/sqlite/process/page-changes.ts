@@ -125,7 +125,7 @@ interface ChangesPut {
 function writeRanges(writer: ByteWriter, before: Buffer, after: Buffer): void {
   const [old, now] = [wordsOf(before), wordsOf(after)];
   let last = 0;
-  for (let at = 0; at < WORDS; ) {
+  for (let at = 0; at < WORDS;) {
     if (old[at] === now[at]) {
       at += 1;
       continue;
@@ -143,7 +143,7 @@ function writeRanges(writer: ByteWriter, before: Buffer, after: Buffer): void {
 }
 
 function readRanges(reader: ByteReader, content: Buffer): void {
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const equal = reader.number();
     if (equal > WORDS) return;
     const words = reader.number();

@@ -81,7 +81,7 @@ export class WalIndex {
   ): void {
     // SQLite has appended frames or restarted the WAL meanwhile.
     if (this.#hashedUpTo !== before.frames || !this.#salt.equals(before.salt)) this.#hashOf = -1;
-    for (let at = 0; at < numbers.length; ) at += this.#add(before.frames + 1 + at, numbers.slice(at));
+    for (let at = 0; at < numbers.length;) at += this.#add(before.frames + 1 + at, numbers.slice(at));
     this.#hashedUpTo = before.frames + numbers.length;
     this.#salt = before.salt;
     const header = this.#header;

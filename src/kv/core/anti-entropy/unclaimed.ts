@@ -40,7 +40,7 @@ export function shownUnclaimedOf<Op, Value>(
 /** The last accept time of the origin, if that is unclaimed. It bisects, since there may be millions of such writes. */
 function lastOf<Op, Value>(log: WriteLog<Op, Value>, origin: Origin): number {
   let low = log.first(origin, log.seen.get(origin))?.acceptTime ?? 0;
-  for (let high = TIME_MAX; low > 0 && low < high; ) {
+  for (let high = TIME_MAX; low > 0 && low < high;) {
     const middle = low + Math.floor((high - low) / 2);
     const next = log.first(origin, middle);
     if (next === undefined) high = middle;

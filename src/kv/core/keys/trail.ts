@@ -169,7 +169,7 @@ export function mergeWrites<Op>(
 ): readonly Write<Op>[] {
   if (a.length === 0 || b.length === 0) return a.length === 0 ? b : a;
   const all: Write<Op>[] = [];
-  for (let i = 0, j = 0; i < a.length || j < b.length; ) {
+  for (let i = 0, j = 0; i < a.length || j < b.length;) {
     const x = a[i];
     const y = b[j];
     let side = x === undefined ? 1 : -1;

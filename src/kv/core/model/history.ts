@@ -22,7 +22,7 @@ export function countEarlier<Op>(history: History<Op>, acceptTime: number): numb
   if (history.countEarlier !== undefined) return history.countEarlier(acceptTime);
   const recent = history.length - RECENT_WRITES;
   let low = recent > RECENT_WRITES && (history.at(recent) as Write<Op>).acceptTime < acceptTime ? recent + 1 : 0;
-  for (let high = history.length; low < high; ) {
+  for (let high = history.length; low < high;) {
     const middle = (low + high) >>> 1;
     if ((history.at(middle) as Write<Op>).acceptTime < acceptTime) low = middle + 1;
     else high = middle;

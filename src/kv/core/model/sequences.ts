@@ -8,7 +8,7 @@ export function iterable<T>(iterator: Iterator<T>): Iterable<T, undefined> {
 /** Yields the keys of two ascending sequences in order, each once. */
 export function* merged(a: Iterator<string>, b: Iterator<string>): Generator<string, undefined> {
   try {
-    for (let x = a.next(), y = b.next(); x.done !== true || y.done !== true; ) {
+    for (let x = a.next(), y = b.next(); x.done !== true || y.done !== true;) {
       let side = x.done === true ? 1 : -1;
       if (x.done !== true && y.done !== true) side = compareKeys(x.value, y.value);
       yield side <= 0 ? x.value : y.value;

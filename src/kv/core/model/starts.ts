@@ -114,7 +114,7 @@ export function encodeStarts(starts: readonly Start[]): Uint8Array {
 export function decodeStarts(bytes: Uint8Array): readonly Start[] {
   const reader = new ByteReader(bytes);
   const starts: Start[] = [];
-  for (let first = 0; reader.remaining > 0; ) {
+  for (let first = 0; reader.remaining > 0;) {
     const after = first + reader.number();
     first = after + reader.number() + 1;
     if (first > TIME_MAX) throw new RangeError('a start is beyond the last accept time');

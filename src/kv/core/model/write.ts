@@ -102,7 +102,7 @@ export interface Write<Op> extends AcceptStamp {
   readonly resubmitted?: true;
 }
 
-/** A write under construction. On Node.js 20, spreading an object and adding fields takes microseconds. */
+/** A write under construction. */
 export type Draft<Op> = { -readonly [Field in keyof Write<Op>]: Write<Op>[Field] };
 
 /**

@@ -72,7 +72,7 @@ export class LmdbRuns {
   change(ordinal: number, changes: RunChanges): void {
     const { times, keys, present } = changes;
     this.#ends.set(ordinal, Math.max(this.#endOf(ordinal), times.at(-1) ?? 0));
-    for (let from = 0; from < times.length; ) {
+    for (let from = 0; from < times.length;) {
       const first = times[from] as number;
       const start = this.#startOf(ordinal, first);
       const old = start === undefined ? undefined : this.#recordsFrom(ordinal, start, start, 1)[0];
@@ -92,7 +92,7 @@ export class LmdbRuns {
 
   #put(ordinal: number, writes: RunWrites, from: number, to: number): void {
     const { times } = writes;
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       let end = Math.min(at + RECORD_WRITES_MAX, to);
       // The writes of a batch share one accept time. If a large batch were split, two records could get the same key,
       // and the second would overwrite the first.

@@ -16,7 +16,7 @@ export function withLulls(
 ): readonly PlannedAction[] {
   if (random.below(2) === 0) return actions;
   let kept = actions;
-  for (let end = 0; ; ) {
+  for (let end = 0; ;) {
     const start = end + LULL_MS_MAX / 2 + random.below(LULL_MS_MAX / 2);
     if (start >= durationMs) return kept;
     end = start + random.below(LULL_MS_MAX);

@@ -68,7 +68,7 @@ function commits({ scheduler }: World, machine: SimMachine, write: Write, client
   const answered = (isOk: boolean): void => {
     [hasCommitted, isWaiting] = [isOk, false];
   };
-  for (const until = scheduler.now + COMMIT_MS_MAX; !hasCommitted && scheduler.now < until; ) {
+  for (const until = scheduler.now + COMMIT_MS_MAX; !hasCommitted && scheduler.now < until;) {
     const { group } = machine;
     if (!isWaiting && group != null) {
       isWaiting = true;

@@ -67,7 +67,7 @@ function ask(
   };
   const answers: Outcome<SqlReply>[] = [];
   machine.ask(() => machine.group?.sql(request, (outcome) => answers.push(outcome)));
-  for (const until = scheduler.now + BUDGET_MS; answers.length === 0 && scheduler.now < until; ) {
+  for (const until = scheduler.now + BUDGET_MS; answers.length === 0 && scheduler.now < until;) {
     scheduler.runUntil(scheduler.now + POLL_MS);
   }
   const [answer] = answers;

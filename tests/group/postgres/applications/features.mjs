@@ -5,7 +5,7 @@
 import { EventEmitter, once } from 'node:events';
 import { Logger, run, runMigrations } from 'graphile-worker';
 import knex from 'knex';
-import PgBoss from 'pg-boss';
+import { PgBoss } from 'pg-boss';
 import { DataTypes, Sequelize, Transaction } from 'sequelize';
 
 const at = { host: '127.0.0.1', port: Number(process.env.PGPORT), user: 'postgres', database: 'postgres' };

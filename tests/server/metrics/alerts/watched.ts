@@ -143,7 +143,7 @@ export class Watched {
 
   /** Changes the machine of a replica; see machine.cjs. */
   async change(id: string, changes: { clockErrorMs?: number; freeBytes?: number; syncMs?: number }): Promise<void> {
-    const { child } = this.servers.get(id);
+    const child = this.servers.get(id).child.nodeChildProcess;
     const changed = once(child, 'message');
     child.send(changes);
     await changed;
@@ -163,7 +163,8 @@ export class Watched {
   async scrape(): Promise<Scrape> {
     const replicas = [...this.servers].map(async ([id, { child, metricsPort }]) => {
       // Another process may have taken the port.
-      if (child.exitCode !== null || child.signalCode !== null) return [id, null];
+      const { exitCode, signalCode } = child.nodeChildProcess;
+      if (exitCode !== null || signalCode !== null) return [id, null];
       return [id, samplesIn(await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`, ONE_REQUEST)).text())];
     });
     return { unixSeconds: Date.now() / 1_000, replicas: Object.fromEntries(await Promise.all(replicas)) };

@@ -40,13 +40,17 @@ export async function build(mutants: readonly Mutant[], root: string, tree: stri
     else builds.push({ mutant, scripts: new Map(), failure });
   }
   const failure = await compile(tree);
-  const isSure =
-    planted.length <= 1 || (failure === null && !planted.some((mutant) => declaresAnew(mutant, root, tree)));
+  const suspects = planted.filter((mutant) => failure !== null || declaresAnew(mutant, root, tree));
+  const isSure = planted.length <= 1 || suspects.length === 0;
   for (const mutant of isSure ? planted : []) {
     builds.push({ mutant, scripts: failure === null ? scriptsOf(mutant, tree) : new Map(), failure });
   }
   for (const mutant of planted) pull(mutant, root, tree);
-  if (!isSure) for (const mutant of planted) builds.push(...(await build([mutant], root, tree)));
+  if (isSure) return builds;
+
+  for (const mutant of suspects) builds.push(...(await build([mutant], root, tree)));
+  const others = planted.filter((mutant) => !suspects.includes(mutant));
+  if (others.length > 0) builds.push(...(await build(others, root, tree)));
   return builds;
 }
 

@@ -13,6 +13,9 @@ import { readUserCache, writeUserCache } from './code-cache/user-cache.js';
  * that built them. On any other, the first run of a command leaves a cache in the user's cache directory.
  */
 
+/** The major version of `engines` in package.json. */
+const NODE_MIN = 26;
+
 const program: string = __filename.replace(/\.cjs$/, '-code');
 
 export const cachePath = `${program}.cache`;
@@ -25,11 +28,7 @@ const words = process.argv.slice(2);
 /** A cache holds only the functions that have run, so each command has its own. */
 const command = /^[a-z-]{1,32}$/.exec(words[0] ?? '')?.[0] ?? 'other';
 
-export const script: Script = new Script(source, {
-  // A cache keeps this name for stack traces, so it must not be a path of the machine that built the package.
-  filename: `barista/dist/src/bin/${basename(program)}.cjs`,
-  ...cached(),
-});
+export const script: Script = compile();
 
 releaseMemory();
 
@@ -57,6 +56,20 @@ if (label !== undefined && script.cachedDataRejected !== false && !words.some((i
 export function serialize(): Buffer {
   if (label === undefined) throw new Error('this runtime has no code cache');
   return pack(label, script.createCachedData());
+}
+
+function compile(): Script {
+  // A cache keeps this name for stack traces, so it must not be a path of the machine that built the package.
+  const filename = `barista/dist/src/bin/${basename(program)}.cjs`;
+  try {
+    return new Script(source, { filename, ...cached() });
+  } catch (thrown) {
+    // npm only warns about `engines`, and an old Node.js cannot parse the program.
+    const { node } = process.versions;
+    if (Number.parseInt(node, 10) >= NODE_MIN) throw thrown;
+    console.error(`barista: Node.js ${node} is too old. Install Node.js ${NODE_MIN} or later.`);
+    process.exit(1);
+  }
 }
 
 function cached(): { readonly cachedData?: Buffer } {

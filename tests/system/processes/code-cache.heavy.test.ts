@@ -72,6 +72,16 @@ test.for([
   expect([await run(), await run()]).toEqual(['tea compiled', 'tea cached']);
 });
 
+test('a Node.js that is too old to parse the program is named, and a damaged program is not blamed on Node.js', async () => {
+  const { run, code } = installation();
+  writeFileSync(code, 'future syntax');
+  await expect(run({ before: claims('versions', "{ ...process.versions, node: '22.2.0' }") })).rejects.toMatchObject({
+    exitCode: 1,
+    stderr: 'barista: Node.js 22.2.0 is too old. Install Node.js 26 or later.',
+  });
+  await expect(run()).rejects.toMatchObject({ stderr: expect.stringContaining('SyntaxError') });
+});
+
 test.for(['bun', 'deno'])('%s neither reads nor writes a cache', async (name) => {
   const { run, pack, files } = installation();
   await pack();

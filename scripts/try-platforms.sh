@@ -61,7 +61,12 @@ on_musl() {
 
 on_windows() {
   install --os=win32 --ignore-scripts
-  unpack_node win-x64 "$(node -p process.versions.node)"
+  # From Node.js 24, V8 cannot reserve its memory under Wine 8. So this runs 22, for which it lowers the syntax.
+  unpack_node win-x64 22
+  local name bin=node_modules/barista/dist/src/bin
+  "$root/node_modules/.bin/esbuild" "$bin"/*.{js,cjs} --target=node22 --outdir=lowered --log-level=warning
+  cp lowered/*.js "$bin"
+  for name in main replica; do mv "$bin/$name-code.js" "$bin/$name-code.cjs"; done
   export WINEPREFIX=$PWD/wine WINEDEBUG=-all
   # Stops only the processes of this prefix.
   trap 'wineserver --kill || true' EXIT

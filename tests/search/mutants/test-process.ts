@@ -41,7 +41,8 @@ async function run({ file, only, changed }: TestRequest): Promise<TestReply> {
   results.length = 0;
   for (const path of changed) vitest.invalidateFile(resolve(path));
   if (only === '') vitest.resetGlobalTestNamePattern();
-  else vitest.setGlobalTestNamePattern(only);
+  // A planted bug joins the names of suites and tests with a space, and Vitest with " > ".
+  else vitest.setGlobalTestNamePattern(only.replaceAll(' ', '(?: >)? '));
   const specification = vitest.getRootProject().createSpecification(resolve(file));
   const { testModules, unhandledErrors } = await vitest.runTestSpecifications([specification]);
   const own = testModules.filter(({ moduleId }) => moduleId === specification.moduleId);

@@ -49,15 +49,14 @@ if (isDue) {
     },
   });
   const ofBrowser = await (await import('./bundle-browser.mjs')).bundleBrowser(root, outdir);
+  const portable = { ...options, platform: 'neutral', target: 'es2022' };
   // Pages load the hooks too, so they share no chunk with the modules for Node.js.
-  await build({ ...options, platform: 'neutral', entryPoints: { react: 'src/react/library.ts' } });
+  await build({ ...portable, entryPoints: { react: 'src/react/library.ts' } });
   // It takes the class of errors from the `barista/device` that the application has.
   const device = ({ onResolve }) =>
     onResolve({ filter: /\/exports\.js$/ }, () => ({ path: 'barista/device', external: true }));
   await build({
-    ...options,
-    platform: 'neutral',
-    target: 'es2022',
+    ...portable,
     entryPoints: { 'react-native': 'src/device/react-native/library.ts' },
     plugins: [{ name: 'device', setup: device }],
   });

@@ -1,7 +1,7 @@
-import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { unpackRelease } from '../system/releases/unpack.mjs';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -19,15 +19,9 @@ export function scratchFolder() {
 
 /** Loads the public exports of a release, or of the built checkout. */
 export async function loadRelease(name) {
-  const folder = name === CHECKOUT ? ROOT : unpack(RELEASES[name]);
+  const folder = name === CHECKOUT ? ROOT : unpackRelease(RELEASES[name], scratchFolder());
   const { exports } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
   const load = (entry) => import(pathToFileURL(join(folder, exports[entry].default)).href);
   const [{ json }, { createCluster }] = [await load('.'), await load('./testing')];
   return { name, json, createCluster };
-}
-
-function unpack(commit) {
-  const folder = scratchFolder();
-  execFileSync('tar', ['-xzf', join(ROOT, `tests/system/releases/release-${commit}/barista.tar.gz`), '-C', folder]);
-  return folder;
 }

@@ -1,23 +1,14 @@
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { folderInPackage } from '../../support/package-folder.js';
-
-const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+import { unpackRelease } from './unpack.mjs';
 
 /**
- * Unpacks the command line of a release where it finds its dependencies. Returns its path.
+ * Unpacks the command line of a release for one test. Returns its path.
  * The archive has that release's `main.cjs` and `main-code.cjs` of `dist/src/bin`, and for c795b88, 77bfd423 and
  * 613ecd47 `sql-process.js` with the chunks that it imports.
  */
 function unpacked(commit: string, archive = 'barista', file = 'dist/src/bin/main.cjs'): string {
-  const folder = folderInPackage(commit);
-  execFileSync('tar', ['-xzf', join(ROOT, `tests/system/releases/release-${commit}/${archive}.tar.gz`), '-C', folder]);
-  // The releases have an older SQLite than the checkout, and a mixed group must work with both.
-  mkdirSync(join(folder, 'node_modules/@photostructure'), { recursive: true });
-  symlinkSync(join(ROOT, 'node_modules/released-sqlite'), join(folder, 'node_modules/@photostructure/sqlite'));
-  return join(folder, file);
+  return join(unpackRelease(commit, folderInPackage(commit), archive), file);
 }
 
 /** Release c795b88, the first with groups. */

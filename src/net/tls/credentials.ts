@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
-import { BaristaError } from '../../base/errors.js';
+import { BaristaError, messageOf } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { type Chain, firstExpiry, isRoot, isSameKey, issuersOf, renewalsFirst } from './chain.js';
 import { AUTHORITY, isFolder } from './folder.js';
@@ -89,16 +89,30 @@ function credentialsOf(presented: Presented | null, trusted: PemFile, authorityF
     ...(presented === null ? {} : { cert: presented.chain.map(String).join(''), key: pemOf(presented.key) }),
   };
   const chain = presented?.chain ?? [];
+  const own = chain[0] ?? null;
   const issuers = issuersOf(chain, authorities, now);
   return {
-    own: presented?.chain[0] ?? null,
+    own,
     authorities,
     signers: [...new Set([...authorities, ...(issuers ?? [])])],
     authorityFile,
     pem,
-    context: createSecureContext({ ...pem, minVersion: 'TLSv1.3' }),
+    context: contextOf(pem, own),
     ends: firstExpiry(issuers === null ? [...chain, ...authorities.slice(0, 1)] : [...chain.slice(0, 1), ...issuers]),
   };
+}
+
+/** OpenSSL decides which keys and signatures are too weak, because a user can lower its security level. */
+function contextOf(pem: Credentials['pem'], own: X509Certificate | null): SecureContext {
+  try {
+    return createSecureContext({ ...pem, minVersion: 'TLSv1.3' });
+  } catch (cause) {
+    const holder = own === null ? 'the CA' : holderOf(own);
+    throw new BaristaError('ERR_OPTION', `cannot use the certificate of ${holder}: ${messageOf(cause)}`, {
+      cause,
+      advice: 'Issue a new certificate. In its whole chain, use ECDSA or RSA with at least 2,048 bits, and SHA-256.',
+    });
+  }
 }
 
 function checkTexts(options: TlsOptions): void {

@@ -1,4 +1,4 @@
-import { spawnSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
@@ -10,6 +10,7 @@ import { subjectOf } from '../../../src/net/tls/subject.js';
 import { hasTool } from '../../support/tools.js';
 import { freshFolder, keyText, TestAuthority } from './certificates.js';
 
+const hasOpenssl = hasTool(spawnSync('openssl', ['version']).error === undefined, 'openssl: apt install openssl');
 const authority = new TestAuthority();
 const issued = authority.issue('replica', '1');
 const cert = issued.certificate.toString();
@@ -108,6 +109,17 @@ describe('a wrong file is named, with what it holds:', () => {
     );
   });
 
+  test.runIf(hasOpenssl)('an RSA key of 1,024 bits, but not one of 2,048', () => {
+    const withRsa = (bits: number) => {
+      const request = `req -x509 -newkey rsa:${bits} -nodes -keyout - -subj /O=shop/OU=replica/CN=1`;
+      return { cert: execFileSync('openssl', request.split(' '), { stdio: 'pipe' }), ca };
+    };
+    expect(() => load(withRsa(1024))).toThrow(
+      expect.objectContaining({ code: 'ERR_OPTION', message: expect.stringMatching(/replica 1.+key too small/) }),
+    );
+    expect(load(withRsa(2048)).own).not.toBeNull();
+  });
+
   test('a missing file, and options of a wrong type', () => {
     expect(() => loadCredentials({ ca: '/no/ca.crt' })).toThrow('cannot read /no/ca.crt: no such file or directory');
     expect(() => loadCredentials({ ca: 7 as never })).toThrow('ca must be a file path or a PEM string, not number');
@@ -135,15 +147,14 @@ describe('a folder of certificates', () => {
       expect(statSync(join(folder, file)).mode & 0o777).toBe(0o600);
     const own = names.slice(1).map((name) => join(folder, `${name}.crt`));
     for (const path of own) expect(loadCredentials({ cert: path }).own).not.toBeNull();
-    const { error, status, stderr } = spawnSync('openssl', [
+    const { status, stderr } = spawnSync('openssl', [
       'verify',
       '-x509_strict',
       '-CAfile',
       join(folder, 'ca.crt'),
       ...own,
     ]);
-    if (hasTool(error === undefined, 'openssl: apt install openssl'))
-      expect([status, stderr.toString()]).toEqual([0, '']);
+    if (hasOpenssl) expect([status, stderr.toString()]).toEqual([0, '']);
   });
 
   test('is never overwritten', () => {
@@ -156,9 +167,9 @@ describe('a folder of certificates', () => {
     expect(content()).toEqual(before);
   });
 
-  test('works with an RSA CA', ({ skip }) => {
+  test.runIf(hasOpenssl)('works with an RSA CA', () => {
     const folder = freshFolder();
-    const made = spawnSync('openssl', [
+    spawnSync('openssl', [
       'req',
       '-x509',
       '-newkey',
@@ -171,7 +182,6 @@ describe('a folder of certificates', () => {
       '-out',
       join(folder, 'ca.crt'),
     ]);
-    if (!hasTool(made.error === undefined, 'openssl: apt install openssl')) skip();
     addToFolder(folder, { kind: 'replica', name: '1' }, 30);
     const verified = spawnSync('openssl', ['verify', '-CAfile', join(folder, 'ca.crt'), join(folder, 'replica-1.crt')]);
     expect([verified.status, verified.stderr.toString()]).toEqual([0, '']);

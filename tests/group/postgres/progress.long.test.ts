@@ -40,6 +40,12 @@ function suspend(members, id, title) {
   return () => signal(pids, 'SIGCONT');
 }
 
+/** Call it before suspending a new primary's WAL senders. A standby that leaves the relay later gets another sender. */
+async function untilStreamingDirectly(members, primary) {
+  const direct = 'select count(client_addr)::int from pg_stat_replication where flush_lsn is not null';
+  await expect.poll(() => members.query(primary, direct), SOON).toEqual([[2]]);
+}
+
 /** Writes WAL segments of 16 MiB inside an open transaction, with the checkpoints that would remove them. */
 async function writeWal(session, segments) {
   for (let i = 0; i < segments; i++) {
@@ -108,6 +114,7 @@ describe.skipIf(MISSING !== null)('no commit is acknowledged without its quorum'
     const session = await members.connect(next);
     await session.query("insert into orders values ('first')");
     await members.untilAllServe();
+    await untilStreamingDirectly(members, next);
     suspend(members, next, /walsender/);
     expect(await isAcknowledged(session, 'second')).toBe(false);
   });
@@ -137,9 +144,7 @@ describe.skipIf(MISSING !== null)('no commit is acknowledged without its quorum'
     const [members, primary] = await shop();
     await members.must('postgres', 'restart', primary);
     await members.untilAllServe();
-    // A standby that leaves the relay gets a new sender, which would not be suspended.
-    const direct = 'select count(client_addr)::int from pg_stat_replication where flush_lsn is not null';
-    await expect.poll(() => members.query(primary, direct), SOON).toEqual([[2]]);
+    await untilStreamingDirectly(members, primary);
     const session = await members.connect(primary);
     const [{ pid }] = (await session.query('select pg_backend_pid() as pid')).rows;
     const resume = suspend(members, primary, /walsender/);

@@ -41,7 +41,7 @@ export function putBesideWatches(watches: number): Promise<number> {
   return withGroup(async (group, endpoints) => {
     await using watcher = await connect({ endpoints });
     const idle = Array.from({ length: watches }, (_, i) =>
-      watcher.group.keys.watch(`quiet/${i}/`, { deep: i % 2 === 0 }),
+      watcher.group.keys.watch(`quiet/${i}/`, { recursive: i % 2 === 0 }),
     );
     // Closing the client ends these requests with an error.
     for (const watch of idle)

@@ -162,6 +162,7 @@ test('every option of a replica and of a cluster can be a setting', async () => 
       'hub',
       'hub-ca',
       'hub-token-file',
+      'insecure',
       'join',
       'json',
       'metadr',

@@ -39,7 +39,7 @@ export interface CallListener {
 export async function listenToCalls<Call>(
   at: Address,
   clients: string,
-  begin: () => Dialogue<Call>,
+  begin: (client: Socket) => Dialogue<Call>,
   log: Log,
 ): Promise<CallListener> {
   const table = new ConnectionTable<Connection<Call>>({
@@ -56,7 +56,7 @@ export async function listenToCalls<Call>(
       socket.on('error', () => undefined).destroy();
       return;
     }
-    const connection = new Connection(socket, begin(), table);
+    const connection = new Connection(socket, begin(socket), table);
     table.add(connection);
     void connection.serve().then((why) => {
       table.remove(connection);

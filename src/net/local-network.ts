@@ -24,7 +24,8 @@ export function isAddressGone(address: string | undefined): boolean {
   return interfaces()?.every((one) => one.address !== withoutZone(address)) ?? false;
 }
 
-function isWithin(address: string, subnets: readonly string[]): boolean {
+/** True if an IP address is in one of the subnets, which are in CIDR notation. */
+export function isWithin(address: string, subnets: readonly string[]): boolean {
   const list = new BlockList();
   for (const subnet of subnets) {
     const [network = '', prefix] = subnet.split('/');

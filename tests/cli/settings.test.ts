@@ -173,6 +173,7 @@ test('every option of a replica and of a cluster can be a setting', async () => 
       'postgres-port',
       'postgres-tls-cert',
       'postgres-tls-key',
+      'postgres-trust',
       'resqlite',
       'sql',
       'web',

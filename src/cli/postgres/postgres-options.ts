@@ -1,3 +1,5 @@
+import { isIP } from 'node:net';
+import { InvalidArgumentError } from 'commander';
 import { BaristaError } from '../../base/errors.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 
@@ -6,6 +8,15 @@ export function checkPostgres(hasGroup: boolean): void {
   if (hasGroup) return;
   const advice = 'Add --group: the group elects the PostgreSQL primary.';
   throw new BaristaError('ERR_OPTION', '--postgres requires --group', { advice });
+}
+
+/** Parses a value of `--postgres-trust`, and adds it to the earlier ones. An address alone names one machine. */
+export function trustedNetwork(text: string, earlier: readonly string[]): readonly string[] {
+  const [, address = '', prefix] = /^([^/%]*)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+  const bits = isIP(address) === 4 ? 32 : 128;
+  if (isIP(address) === 0 || Number(prefix ?? 0) > bits)
+    throw new InvalidArgumentError('Expected an IP address or a network, such as 10.0.0.0/24.');
+  return [...earlier, `${address}/${prefix ?? bits}`];
 }
 
 /** Throws if the options do not allow serving Barista SQL clients. */

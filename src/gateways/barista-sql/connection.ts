@@ -10,7 +10,10 @@ const LOCK_MS_MAX = 45_000;
 /** Fixes the output format, regardless of role and database settings. */
 const STYLE = '-c datestyle=ISO -c bytea_output=hex -c extra_float_digits=1';
 
-const NO_PASSWORD = new DatabaseError(
+/** Tells the proxy, to which this is a local connection, that the client is on another machine. */
+const REMOTE = '-c barista.client=remote';
+
+export const NO_PASSWORD = new DatabaseError(
   '28P01',
   'PostgreSQL asks for a password',
   'Call open_connection with it at this member. No member tells it to the others.',
@@ -22,6 +25,8 @@ export interface Login {
   readonly database: string;
   /** Null if the client has not sent it to this member. */
   readonly password: string | null;
+  /** True if the client needs the password under a `trust` rule too. */
+  readonly isRemote: boolean;
 }
 
 /** How to reach the PostgreSQL primary. */
@@ -33,7 +38,7 @@ export interface PostgresTarget {
 
 /** Connects to PostgreSQL on behalf of a client. Calls `onLost` if the connection is lost later. */
 export async function connect(
-  { user, database, password }: Login,
+  { user, database, password, isRemote }: Login,
   { postgres, transactionIdleMs = TRANSACTION_IDLE_MS_MAX }: PostgresTarget,
   onLost: (client: pg.Client, why: Error) => void,
 ): Promise<pg.Client> {
@@ -46,7 +51,7 @@ export async function connect(
       return password;
     },
     ssl: false,
-    options: STYLE,
+    options: isRemote ? `${STYLE} ${REMOTE}` : STYLE,
     application_name: 'barista-sql',
     keepAlive: true,
     connectionTimeoutMillis: CONNECT_MS_MAX,

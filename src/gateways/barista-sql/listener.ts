@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import type { Address } from '../../base/address.js';
 import type { Log } from '../../base/log.js';
 import { type CallListener, type Dialogue, listenToCalls } from '../../net/call-listener.js';
@@ -7,12 +8,17 @@ import { callFromJson, headOfJson, replyToJson } from './json.js';
 import { type Encoding, MESSAGE_BYTES_MAX, type Message, MessageSplitter } from './message-splitter.js';
 import type { BaristaSql } from './service.js';
 
-/** Serves Barista SQL clients on a port: binary or JSON protocol, framed or unframed. */
-export function listenToBaristaSql(address: Address, service: BaristaSql, log: Log): Promise<CallListener> {
-  return listenToCalls(address, 'a client of Barista SQL', () => dialogueWith(service), log);
+/** Serves Barista SQL clients on a port: binary or JSON protocol, framed or unframed. Those that it `trusts` need no password. */
+export function listenToBaristaSql(
+  address: Address,
+  service: BaristaSql,
+  trusts: (client: Socket) => boolean,
+  log: Log,
+): Promise<CallListener> {
+  return listenToCalls(address, 'a client of Barista SQL', (client) => dialogueWith(service, !trusts(client)), log);
 }
 
-function dialogueWith(service: BaristaSql): Dialogue<Message> {
+function dialogueWith(service: BaristaSql, isRemote: boolean): Dialogue<Message> {
   const splitter = new MessageSplitter();
   return {
     splitter,
@@ -21,7 +27,7 @@ function dialogueWith(service: BaristaSql): Dialogue<Message> {
       try {
         return await packed(
           encoding,
-          await answer(service, encoding.isJson ? callFromJson(bytes, 2 * MESSAGE_BYTES_MAX) : bytes),
+          await answer(service, encoding.isJson ? callFromJson(bytes, 2 * MESSAGE_BYTES_MAX) : bytes, isRemote),
         );
       } catch (thrown) {
         if (thrown instanceof FieldError) return refusal(thrown, message);
@@ -39,9 +45,9 @@ function refusal({ message }: FieldError, { encoding, bytes }: Message): Promise
   return packed(encoding, writeException(method, sequenceId, 'protocolError', message));
 }
 
-async function answer(service: BaristaSql, bytes: Buffer): Promise<Buffer> {
+async function answer(service: BaristaSql, bytes: Buffer, isRemote: boolean): Promise<Buffer> {
   const { method, sequenceId, call } = readCall(bytes);
-  if (call !== null) return writeReply(method, sequenceId, await service.answer(call));
+  if (call !== null) return writeReply(method, sequenceId, await service.answer(call, isRemote));
   return writeException(method, sequenceId, 'unknownMethod', `Unknown function ${Buffer.from(method)}`);
 }
 

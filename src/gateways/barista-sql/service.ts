@@ -13,7 +13,7 @@ import {
   versionContent,
   writeCall,
 } from './calls.js';
-import type { Login } from './connection.js';
+import { type Login, NO_PASSWORD } from './connection.js';
 import { DatabaseError, toDatabaseError } from './database-error.js';
 import { MessageSplitter } from './message-splitter.js';
 import { type Arrival, RemoteTransactionError, Session, type SessionContext } from './session.js';
@@ -55,32 +55,37 @@ export class BaristaSql {
     for (const session of this.#connected) session.release();
   }
 
-  /** Never rejects: errors are encoded as replies. */
-  async answer(call: Call): Promise<Content> {
+  /** Never rejects: errors are encoded as replies. `isRemote`: the caller is on a machine that needs a password. */
+  async answer(call: Call, isRemote: boolean): Promise<Content> {
     const receivedAt = performance.now();
     if (call.name === 'get_version') return versionContent();
     try {
       this.#context.self = await this.#reachedAt();
       switch (call.name) {
         case 'connect':
-          return await this.#open({ ...call.params, client_id: `${DRAFT}${randomUUID()}` }, receivedAt);
+          return await this.#open({ ...call.params, client_id: `${DRAFT}${randomUUID()}` }, receivedAt, isRemote);
         case 'open_connection':
-          return await this.#open({ client_id: randomUUID(), ...call.params }, receivedAt);
+          return await this.#open({ client_id: randomUUID(), ...call.params }, receivedAt, isRemote);
         default:
-          return await this.#call(call, receivedAt);
+          return await this.#call(call, receivedAt, isRemote);
       }
     } catch (thrown) {
       return errorContent(toDatabaseError(thrown));
     }
   }
 
-  async #open(params: ConnectionParams & { readonly client_id: string }, receivedAt: number): Promise<Content> {
+  async #open(
+    params: ConnectionParams & { readonly client_id: string },
+    receivedAt: number,
+    isRemote: boolean,
+  ): Promise<Content> {
     const { client_id, password = null, user, database } = params;
     checkText(password ?? '');
-    const login = { ...this.#loginOf({ ...params, user: user ?? DEFAULT_USER }), password };
+    const login = { ...this.#loginOf({ ...params, user: user ?? DEFAULT_USER }), password, isRemote };
     const name = nameOf(client_id, login);
     const known = this.#sessions.get(name);
-    const session = known?.login.password === password ? known : this.#begin(client_id, login);
+    const isSame = known?.login.password === password && known.login.isRemote === isRemote;
+    const session = isSame ? known : this.#begin(client_id, login);
     // A concurrent duplicate of this call must find the same session. A different password must be verified first.
     if (known === undefined) this.#remember(name, session);
     try {
@@ -111,13 +116,15 @@ export class BaristaSql {
     }
   }
 
-  async #call(call: SessionCall, receivedAt: number): Promise<Content> {
+  async #call(call: SessionCall, receivedAt: number, isRemote: boolean): Promise<Content> {
     const { client_id } = call.connection;
     if (client_id === undefined) throw new DatabaseError('08003', 'the call names no client', 'Set client_id.');
     const login = this.#loginOf(call.connection);
     const name = nameOf(client_id, login);
     checkText(call.query);
     const session = this.#sessions.get(name) ?? this.#begin(client_id, login);
+    // Nobody has checked the password of a session that is new, or was opened from this machine.
+    if (isRemote && !session.login.isRemote) throw NO_PASSWORD;
     // Draft clients pass the same connection struct to every call.
     const seq = client_id.startsWith(DRAFT) ? null : seqOf(call.connection);
     const arrival = { seq, receivedAt, gone: null };
@@ -147,7 +154,7 @@ export class BaristaSql {
     if (logins.some((login) => login.user !== known?.user))
       throw new DatabaseError('08003', 'several users have this client_id', 'Set user, or choose another client_id.');
     const name = user ?? known?.user ?? DEFAULT_USER;
-    return { user: name, database: database ?? known?.database ?? name, password: null };
+    return { user: name, database: database ?? known?.database ?? name, password: null, isRemote: false };
   }
 
   #remember(name: string, session: Session): void {

@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import { type Address, formatAddress } from '../../base/address.js';
 import type { Log } from '../../base/log.js';
 import type { CallListener } from '../../net/call-listener.js';
@@ -25,8 +26,14 @@ export async function startBaristaSql(
   {
     host,
     postgres,
+    trusts,
     hostOf,
-  }: { readonly host: string; readonly postgres: Address; readonly hostOf: () => Promise<string> },
+  }: {
+    readonly host: string;
+    readonly postgres: Address;
+    readonly trusts: (client: Socket) => boolean;
+    readonly hostOf: () => Promise<string>;
+  },
   log: Log,
 ): Promise<RunningBaristaSql> {
   const listeners: CallListener[] = [];
@@ -40,7 +47,7 @@ export async function startBaristaSql(
   });
   const listen = async (port: number | null): Promise<number | null> => {
     if (port === null) return null;
-    const listener = await listenToBaristaSql({ host, port }, service, log);
+    const listener = await listenToBaristaSql({ host, port }, service, trusts, log);
     listeners.push(listener);
     return listener.address.port;
   };

@@ -1,6 +1,7 @@
+import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Address } from '../../base/address.js';
-import { toBaristaError } from '../../base/errors.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { assert, type Done, fail, succeed } from '../../base/outcome.js';
 import { endOfPem } from '../../net/tls/expiry.js';
@@ -12,6 +13,7 @@ import type { MemberState } from './failover/ports.js';
 import { PostgresMember } from './member.js';
 import { MemberGroup, type MemberGroupParts } from './member-group.js';
 import { PostgresProxy, type ProxySecurity } from './proxy/proxy.js';
+import { isTrustedClient } from './proxy/trusted-clients.js';
 import { PostgresControl } from './server/control.js';
 import { type CertificatePaths, HostCertificate } from './server/host-certificate.js';
 import { findInstallation, versionOfData } from './server/installation.js';
@@ -24,6 +26,8 @@ export interface PostgresOptions {
   readonly directPort: number | null;
   /** The certificate with host names that clients are shown; absent: that of the replica, if it has one. */
   readonly tls?: CertificatePaths | undefined;
+  /** The networks whose clients need no password under a `trust` rule, like those of this machine. */
+  readonly trusted: readonly string[];
   /** The directory of PostgreSQL's binaries; null: search for them. */
   readonly programs: string | null;
   /** The data directory of the replica; null: the database is deleted when the replica exits. */
@@ -38,6 +42,8 @@ interface PostgresParts extends ProxySecurity, MemberGroupParts {
 export interface RunningPostgres {
   /** The address of the proxy. */
   readonly address: Address;
+  /** True if a client at the other end of this connection needs no password under a `trust` rule. */
+  trusts(client: Socket): boolean;
   readonly backups: PostgresBackupSource;
   state(): MemberState | null;
   symptoms(): readonly Symptom[];
@@ -54,10 +60,14 @@ export interface RunningPostgres {
 
 /** Runs a PostgreSQL beside a member, and a proxy that connects clients to the primary. */
 export async function startPostgres(
-  { listen, directPort, tls, programs, dataDir }: PostgresOptions,
+  { listen, directPort, tls, trusted, programs, dataDir }: PostgresOptions,
   parts: PostgresParts,
 ): Promise<RunningPostgres> {
   const { secure, access, log } = parts;
+  if (access !== undefined && trusted.length > 0) {
+    const advice = 'Remove --postgres-trust: with certificates, every client needs one, or a password.';
+    throw new BaristaError('ERR_OPTION', '--postgres-trust cannot be used with certificates', { advice });
+  }
   const certificate = tls === undefined ? undefined : new HostCertificate(tls, log);
   const version = dataDir === null ? null : versionOfData(join(dataDir, 'postgres', 'data'));
   const workspace = new Workspace(await findInstallation(programs, version), dataDir, log);
@@ -71,7 +81,7 @@ export async function startPostgres(
     log,
     endSessions: () => proxy.endSessions(),
   });
-  const proxy: PostgresProxy = new PostgresProxy(member, { secure, access, certificate }, log);
+  const proxy: PostgresProxy = new PostgresProxy(member, { secure, access, certificate, trusted }, log);
   const backups = new PostgresBackups({ member, group, secure, version: () => workspace.installation.version });
   const close = async (): Promise<void> => {
     backups.close();
@@ -98,6 +108,7 @@ export async function startPostgres(
     const knowsLag = (): boolean => member.primaryWatch.state !== null;
     return {
       address,
+      trusts: (client) => isTrustedClient(client, trusted),
       backups,
       state: () => member.state(),
       symptoms: () => member.symptoms,

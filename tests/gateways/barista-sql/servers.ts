@@ -13,7 +13,7 @@ export async function startMember(postgres, { transactionIdleMs } = {}) {
     reachedAt: async () => `127.0.0.1:${port}`,
     transactionIdleMs,
   });
-  const listener = await listenToBaristaSql({ host: '127.0.0.1', port: 0 }, service, LOG);
+  const listener = await listenToBaristaSql({ host: '127.0.0.1', port: 0 }, service, () => true, LOG);
   const { port } = listener.address;
   return {
     port,

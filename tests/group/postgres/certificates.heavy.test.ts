@@ -106,9 +106,26 @@ test('a handshake without SSLRequest negotiates the protocol that libpq requires
   socket.destroy();
 });
 
+test("a member's certificate is any role at each replica, and that of another replica is none", async () => {
+  for (const replica of replicas) {
+    expect(await run(replica, 'replica-2', 'postgres', 'select current_user')).toEqual([['postgres']]);
+    await expect(run(replica, 'replica-till', 'postgres', 'select 1')).rejects.toMatchObject({
+      code: '28000',
+      hint: expect.stringContaining('barista certs add'),
+    });
+  }
+});
+
+test('no network can be trusted beside certificates', async () => {
+  const words = ['--group', 'shop', '--postgres-trust', '10.0.0.0/8', '--tls-cert', join(certs, 'replica-till.crt')];
+  await expect(barista('server', '--id', 'till', '--data-dir', join(folder, 'till'), ...words)).rejects.toMatchObject({
+    stderr: expect.stringContaining('Remove --postgres-trust'),
+  });
+});
+
 test.for([
   ['a user is removed', 'user-ann', 'ann', ['user', 'remove', 'ann']],
-  ['a replica is limited', 'replica-till', 'postgres', ['limit', 'till', '--to', 'till/']],
+  ['a member is limited', 'replica-3', 'postgres', ['limit', '3', '--to', 'till/']],
 ])('sessions end, and new ones are refused, when %s', async ([, certificate, role, command]) => {
   const clients = replicas.map((replica) => clientOf(replica, certificate, role));
   await Promise.all(clients.map((client) => client.connect()));
@@ -120,7 +137,7 @@ test.for([
   }
 });
 
-test('a revoked replica is refused', async () => {
-  await barista('limit', 'till', '--revoke', '--authority', certs, '--at', replicas[0].at);
-  await expect(run(replicas[0], 'replica-till', 'postgres', 'select 1')).rejects.toMatchObject({ code: '28000' });
+test('a revoked member is refused', async () => {
+  await barista('limit', '2', '--revoke', '--authority', certs, '--at', replicas[0].at);
+  await expect(run(replicas[0], 'replica-2', 'postgres', 'select 1')).rejects.toMatchObject({ code: '28000' });
 });

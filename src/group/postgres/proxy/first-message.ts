@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { type FirstMessage, readFirst } from './messages.js';
+import { FIRST_BYTES_MAX, type FirstMessage, readFirst } from './messages.js';
 
 /** How long a client may take to send its first message, as in PostgreSQL. */
 const FIRST_MS_MAX = 60_000;
@@ -40,6 +40,18 @@ export async function readOpening(socket: Socket): Promise<Opening | null> {
     const timer = setTimeout(onClose, FIRST_MS_MAX);
     socket.on('data', onData).on('close', onClose).on('end', onClose).resume();
   });
+}
+
+/** Reads a short message after the first one. Resolves to null if it is malformed, or on a timeout. */
+export async function readMessage(
+  socket: Socket,
+  limitMs: number,
+): Promise<{ readonly type: string; readonly content: Buffer } | null> {
+  const head = await readBytes(socket, 5, limitMs);
+  const length = (head?.readUInt32BE(1) ?? 0) - 4;
+  if (head === null || length < 0 || length > FIRST_BYTES_MAX) return null;
+  const content = length === 0 ? Buffer.alloc(0) : await readBytes(socket, length, limitMs);
+  return content && { type: head.toString('latin1', 0, 1), content };
 }
 
 /** Reads `count` bytes, and pauses the socket after them. Resolves to null on a timeout. */

@@ -1,11 +1,12 @@
 /*
- * The messages of PostgreSQL's protocol that Barista reads or writes: startup messages and errors. All others pass
+ * The messages of PostgreSQL's protocol that Barista reads or writes: those of a login, and errors. All others pass
  * through unchanged. See "Message Formats" in PostgreSQL's documentation.
  */
 
 /** The size limit of a first message, as in PostgreSQL. */
 export const FIRST_BYTES_MAX = 10_000;
 
+export const PROTOCOL_3 = 0x3_0000;
 const SSL_REQUEST = 80_877_103;
 const GSS_REQUEST = 80_877_104;
 const CANCEL_REQUEST = 80_877_102;
@@ -80,9 +81,13 @@ function message(code: number, content: Buffer): Buffer {
 /** Encodes a FATAL error. `code` is its SQLSTATE. */
 export function writeError(code: string, text: string, hint?: string): Buffer {
   const fields = ['SFATAL', 'VFATAL', `C${code}`, `M${text}`, ...(hint === undefined ? [] : [`H${hint}`])];
-  const content = Buffer.from(`${fields.join('\0')}\0\0`);
+  return writeMessage('E', Buffer.from(`${fields.join('\0')}\0\0`));
+}
+
+/** Encodes a message that follows the first one. `type` is its letter. */
+export function writeMessage(type: string, content: Buffer = Buffer.alloc(0)): Buffer {
   const head = Buffer.alloc(5);
-  head.write('E');
+  head.write(type);
   head.writeUInt32BE(4 + content.length, 1);
   return Buffer.concat([head, content]);
 }

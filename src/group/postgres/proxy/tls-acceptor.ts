@@ -66,11 +66,6 @@ export class TlsAcceptor {
     return admitted;
   }
 
-  /** True if the client is admitted only if PostgreSQL asks it for a password. */
-  needsPassword(principal: Principal | null): boolean {
-    return this.#access !== undefined && principal?.kind === 'nobody';
-  }
-
   /** Returns why a client may not log in as this role; null if it may. `principal` is null without TLS. */
   refusalOf(principal: Principal | null, role: string): BaristaError | null {
     if (principal === null) {

@@ -20,7 +20,7 @@ const [READY, ERROR, IDLE] = [...'ZEI'].map(code);
 
 const RECONNECT = 'Reconnect.';
 const CHECK_OUTCOME =
-  'Reconnect and check: txid_status(N) returns the outcome of the transaction in which txid_current() was N.';
+  'Reconnect, and resolve it by a unique key that it inserted: see "Unknown outcomes" in docs/guide/postgres.md.';
 
 export interface SessionOptions {
   /** Holds the responses of the primary at this member; absent: the server is a standby, or at another member. */

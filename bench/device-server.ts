@@ -149,10 +149,11 @@ async function addIdleDevices(sockets: WebSocket[], port: number, total: number)
 function idleDevice(port: number, number: number): Promise<WebSocket> {
   const socket = new WebSocket(`ws://127.0.0.1:${port}/device`);
   const [user, device] = [`user-${number}`, `${number}`.padStart(12, '0').repeat(2)];
-  const sync = { follow: [`user/${user}/`, 'menu/'], loaded: [], cursor: null };
+  const sync = { follow: [`user/${user}/`, 'menu/'], loaded: [], cursor: null, resumes: true } as const;
+  const writers = [[device.slice(12), 0]] as const;
   return new Promise((resolve, reject) => {
     socket.on('error', reject);
-    socket.on('open', () => send(socket, { type: 'hello', version: DEVICE_PROTOCOL, user, device, sync }));
+    socket.on('open', () => send(socket, { type: 'hello', version: DEVICE_PROTOCOL, user, device, writers, sync }));
     socket.on('message', (data) => {
       const message = JSON.parse(`${data}`) as ServerMessage;
       if (message.type === 'error') reject(new Error(message.error.message));

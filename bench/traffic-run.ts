@@ -125,7 +125,7 @@ async function prepareGroup(measure: string): Promise<() => Promise<Partial<Row>
     addresses.push(formatAddress(address));
     barista('user', 'add', 'ann', '--admin', '--no-token', '--authority', certificates, '--at', formatAddress(address));
   }
-  barista('group', 'found', '--at', addresses.join(','), '--tls-cert', `${certificates}/user-ann.crt`);
+  barista('group', 'init', '--at', addresses.join(','), '--tls-cert', `${certificates}/user-ann.crt`);
   return async () => ({ measure, idleMb: await monthly(link, 1) });
 }
 

@@ -208,17 +208,12 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value }} connections, and the limit is 10,000"
           action: Look for clients that leak connections, or spread the clients over more replicas.
 
-      # Servers up to 0.3.0 export no group ID. While a group has such a member, the last clause matches it by name.
       - alert: BaristaGroupStands
         expr: |-
           max without (instance) (
-            (barista_group_info or ignoring (group_id) barista_group_has_leader)
+            barista_group_info
             and ignoring (group_id) barista_group_has_leader == 0
             unless on (group_id) (barista_group_info and ignoring (group_id) barista_group_has_leader == 1)
-            unless on (group) (
-              barista_group_has_leader == 1
-              and on (group) (barista_group_has_leader unless ignoring (group_id) barista_group_info)
-            )
           )
         for: 1m
         labels: { severity: critical }
@@ -271,13 +266,9 @@ groups:
       - alert: BaristaPostgresNoPrimary
         expr: |-
           max without (instance) (
-            (barista_group_info or ignoring (group_id) barista_group_has_leader)
+            barista_group_info
             and ignoring (group_id, role) barista_postgres_role{role="serves"} == 0
             unless on (group_id) (barista_group_info and ignoring (group_id, role) barista_postgres_role{role="serves"} == 1)
-            unless on (group) (
-              barista_postgres_role{role="serves"} == 1
-              and on (group) (barista_group_has_leader unless ignoring (group_id) barista_group_info)
-            )
           )
         for: 1m
         labels: { severity: critical }
@@ -296,7 +287,7 @@ groups:
       - alert: BaristaPostgresPaused
         expr: |-
           max without (instance) (
-            (barista_group_info or ignoring (group_id) barista_postgres_paused)
+            barista_group_info
             and ignoring (group_id) barista_postgres_paused == 1
           )
         for: 2h

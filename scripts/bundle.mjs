@@ -13,7 +13,7 @@ import { fileURLToPath } from 'node:url';
 const EACH_COMMAND_LOADS = ['commander', 'fastest-levenshtein'];
 const AT_END = "process.on('exit', save)";
 const root = fileURLToPath(new URL('..', import.meta.url));
-// At the same depth as the library's own files, because programs resolve paths from it: `../cli/main.js`,
+// At the same depth as the library's own files, because they resolve paths from it, such as
 // `../../../package.json`.
 const outdir = join(root, 'dist/src/bin');
 const made = changedAt(join(outdir, 'main-code.cache'));

@@ -17,7 +17,5 @@ trap 'rm -rf "$fresh"' EXIT
 mkdir "$fresh"
 thrift --gen py -out "$fresh" "$description"
 touch "$fresh/__init__.py"
-# Programs still use the former name.
-printf '\nEmpty = EmptyMessage\n' >>"$fresh/barista/ttypes.py"
 rm -rf "$generated"
 mv "$fresh" "$generated"

@@ -247,18 +247,15 @@ const NAMED_ELSEWHERE: ReadonlyMap<string, string> = new Map([
 /** The comment markers of other languages. */
 const FOREIGN_COMMENT = /^(\/[/*]|--|;|%)/;
 
-/** Earlier names of commands. They still work, but help and completion omit them. */
-const OLD_NAMES: ReadonlyMap<string, string> = new Map([['foundGroup', 'initGroup']]);
-
 const BY_NAME = byNames(COMMANDS, ({ name }) => name);
 
 export function findCommand(name: string): Command | undefined {
-  return BY_NAME.get(OLD_NAMES.get(name) ?? name);
+  return BY_NAME.get(name);
 }
 
 /** Returns the command of that name. Throws for an unknown name, and suggests the nearest one. */
 export function commandNamed(name: string, alsoKnown: readonly string[] = []): Command {
-  const command = BY_NAME.get(OLD_NAMES.get(name) ?? name);
+  const command = BY_NAME.get(name);
   if (command !== undefined) return command;
   if (FOREIGN_COMMENT.test(name)) {
     const advice = 'Comments start with #.';
@@ -273,7 +270,7 @@ export function commandNamed(name: string, alsoKnown: readonly string[] = []): C
 /** Returns, for the first words of a line, the index of the word that takes the rest of the line; -1 if none does. */
 export function restAt(words: readonly string[]): number {
   const [name = ''] = words;
-  return BY_NAME.get(OLD_NAMES.get(name) ?? name)?.restAt(words) ?? -1;
+  return BY_NAME.get(name)?.restAt(words) ?? -1;
 }
 
 /** Returns the words after the command's name. Throws if their number is wrong. */

@@ -78,16 +78,16 @@ export const OPERATION_FORMS: readonly OperationForm[] = [
   },
 ];
 
-/** Older names of some operations. They still work, but help omits them. */
-const OLD_NAMES = { addToSet: 'setAdd', removeFromSet: 'setRemove' } as const;
+/** The names under which the output shows these operations. A script may use them too. */
+const PRINTED_NAMES = { addToSet: 'setAdd', removeFromSet: 'setRemove' } as const;
 
-/** Indexes items by name, including their older names. */
+/** Indexes items by name, including their printed names. */
 export function byNames<T>(things: readonly T[], nameOf: (thing: T) => string): ReadonlyMap<string, T> {
   const entries = things.map((thing): [string, T] => [nameOf(thing), thing]);
-  const old = entries.flatMap(([name, thing]): [string, T][] =>
-    Object.hasOwn(OLD_NAMES, name) ? [[OLD_NAMES[name as keyof typeof OLD_NAMES], thing]] : [],
+  const printed = entries.flatMap(([name, thing]): [string, T][] =>
+    Object.hasOwn(PRINTED_NAMES, name) ? [[PRINTED_NAMES[name as keyof typeof PRINTED_NAMES], thing]] : [],
   );
-  return new Map([...entries, ...old]);
+  return new Map([...entries, ...printed]);
 }
 
 const BY_NAME = byNames(OPERATION_FORMS, nameOf);

@@ -100,8 +100,8 @@ export const CATALOGUE = {
     advice: 'Replicas sync only within one cluster. Start them with the same --cluster.',
   },
   ERR_VERSION_MISMATCH: {
-    when: 'Two replicas, or a replica and a bundle, have different protocol versions.',
-    advice: 'Upgrade the replica with the older version.',
+    when: 'A replica, device or site runs a release that is too old for its peer, for a file, or for a new form of write.',
+    advice: 'Upgrade the one with the older release.',
   },
   ERR_TIE_BREAK_MISMATCH: {
     when: 'Two replicas, or a replica and its data, have different tie-break rules.',

@@ -85,7 +85,6 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'erase',
     'log',
     'repair',
-    'repair-clock',
   ],
   'Connect many clusters:': ['hub', 'drop'],
   'Control access:': ['certs', 'user', 'limit'],

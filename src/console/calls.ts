@@ -22,7 +22,7 @@ export interface ReplicaFacts {
   /** For how long it has been missing a write that another replica has; 0 if it has all. */
   readonly lagMs: number;
   readonly logWrites: number;
-  /** The write requests that it has accepted since it started; null for an earlier version. */
+  /** The write requests that it has accepted since it started; null if unknown. */
   readonly accepted: number | null;
   readonly waitsFor: readonly string[];
   /**

@@ -53,7 +53,7 @@ export class Credentials {
   }
 }
 
-/** Whether the server at each origin allows cookies. Those of earlier releases do not, nor those that allow every origin. */
+/** Whether the server at each origin allows cookies. Those that allow every origin do not. */
 const allowsCookies = new Map<string, boolean>();
 
 /**

@@ -72,7 +72,7 @@ export function dialWith(WebSocket: SocketConstructor, fetch: Fetch, deflate: De
       requests.abort();
       dropSocket();
     };
-    /** Between two polls, the server would not notice the close for a minute. Servers up to 0.3.0 refuse this request. */
+    /** Between two polls, the server would not notice the close for a minute. */
     const sayFarewell = (id: string): void => {
       const request = new AbortController();
       const timer = setTimeout(() => request.abort(), FAREWELL_MS);

@@ -9,10 +9,10 @@ const UNSENT_PONG_BYTES_MAX = 1_024;
  * Pings the other side, and terminates the connection when nothing arrives from it. It counts bytes, not pongs, because
  * on a slow link a pong waits for minutes behind a large message.
  *
- * `call` returns the number of the call in progress, or null. It is given if both sides have agreed to be quiet. They then
- * ping only while a call lasts, and the site's reports keep the connection open.
+ * `call` returns the number of the call in progress, or null. Both sides ping only
+ * while a call lasts, and the site's reports keep the connection open.
  */
-export function keepAlive(webSocket: WebSocket, socket: Socket, call: (() => number | null) | null): void {
+export function keepAlive(webSocket: WebSocket, socket: Socket, call: () => number | null): void {
   let bytesRead = socket.bytesRead;
   /** The bytes up to the last whole frame. Further ones belong to a message that is still arriving. */
   let wholeBytes = bytesRead;
@@ -29,10 +29,10 @@ export function keepAlive(webSocket: WebSocket, socket: Socket, call: (() => num
   });
 
   const timer = setInterval(() => {
-    const current = call === null ? 0 : call();
+    const current = call();
     const isBusy = current !== null || socket.bytesRead > wholeBytes;
     // The silence before a call does not count against it.
-    const isNew = call !== null && current !== lastCall;
+    const isNew = current !== lastCall;
     silentMs = socket.bytesRead === bytesRead && !isNew ? silentMs + PING_MS : 0;
     bytesRead = socket.bytesRead;
     lastCall = current;

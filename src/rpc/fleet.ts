@@ -94,7 +94,7 @@ const state = enumeration<Exclude<FleetMember['state'], 'paused'>>('FleetState',
   unknown: ['UNKNOWN', 4],
 });
 
-/** Release 0.7.0 rejects an unknown state, so a pause is a field of its own. */
+/** Release 0.8.0 rejects an unknown state, so a pause is a field of its own. */
 const member = structOf<FleetMember>('FleetMember')
   .required(1, 'id', peerName, (it) => it.id)
   .required(2, 'state', state, (it) => (it.state === 'paused' ? 'absent' : it.state))

@@ -47,7 +47,7 @@ export interface NextInspectionRequest {
   /** The number and the result of the last inspection; absent in the first call. */
   readonly number?: number | undefined;
   readonly result?: Uint8Array | undefined;
-  /** True if the sender has the calls of an erasure. Replicas up to 0.6.0 could not decode them. */
+  /** Always true. Without it, release 0.8.0 passes on no erasure. */
   readonly erases?: boolean | undefined;
 }
 

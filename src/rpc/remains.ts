@@ -27,7 +27,7 @@ export interface RemainsReply {
   readonly deleted: readonly string[];
   /** The last examined key of the prefix; null if none is left. */
   readonly upTo: string | null;
-  /** The keys of which only a tombstone remains. Replicas up to 0.6.0 omit this field and the next. */
+  /** The keys of which only a tombstone remains. A replica that omits both this field and the next is too old to erase all traces. */
   readonly tombstones?: readonly string[] | undefined;
   /** For `reasonsUpTo`: the number of marks with such a reason in the storage, and of those that were written again. */
   readonly reasons?: number | undefined;

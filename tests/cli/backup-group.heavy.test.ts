@@ -47,7 +47,7 @@ async function must(...words) {
 }
 
 async function founded(...replicas) {
-  await must('group', 'found', '--at', replicas.map(({ at }) => at).join(), '--timeout', '60s');
+  await must('group', 'init', '--at', replicas.map(({ at }) => at).join(), '--timeout', '60s');
   return replicas[0];
 }
 

@@ -172,7 +172,7 @@ describe('history', () => {
     await barista(['put', 'k', 'one\nline', '--at', at]);
     await barista(['put', 'k', 'text', '--at', at]);
     await barista(['increment', 'k', '2', '--at', at]);
-    await barista(['set-add', 's', 'm', '--at', at]);
+    await barista(['add-to-set', 's', 'm', '--at', at]);
     const { status, out, error } = await barista(['history', 'k', '--at', NOBODY, '--at', at]);
     expect({ status, error }).toEqual({ status: 0, error: '' });
     expect(out.trimEnd().split('\n')).toEqual([
@@ -607,7 +607,7 @@ describe('link and unlink', () => {
     const often = ['--anti-entropy', '50ms'];
     const [a, b] = await Promise.all([startServer('a', ...often), startServer('b', ...often)]);
     const wait = ['--at', a.at, '--replicated', '2'];
-    const alone = await barista(['put', 'k', 'v', ...wait, '--patience', '300ms']);
+    const alone = await barista(['put', 'k', 'v', ...wait, '--replication-timeout', '300ms']);
     expect(alone).toMatchObject({ status: 1, out: '' });
     expect(alone.error).toMatch(
       /ERR_TIMEOUT: .* succeeded, but .* is not known to be on 2 replicas: it is on a#1, and /,
@@ -923,7 +923,7 @@ describe('the arguments', () => {
         task: { kind: 'put', key: 'k', value: { kind: 'word', text: 'v' }, ifAbsent: false, ttlMs: null },
       },
     ]);
-    const waiting = await ask(...'delete k --replicated 2 --stable --patience 5s --at h:1'.split(' '));
+    const waiting = await ask(...'delete k --replicated 2 --stable --replication-timeout 5s --at h:1'.split(' '));
     expect(waiting.asked).toMatchObject([{ goal: { replicas: 2, stable: true, replicationTimeoutMs: 5_000 } }]);
     expect((await ask(...'append k v --stable --at h:1'.split(' '))).asked).toMatchObject([
       { goal: { replicas: 0, stable: true, replicationTimeoutMs: 60_000 } },
@@ -933,8 +933,8 @@ describe('the arguments', () => {
     expect(await change('increment k -5')).toMatchObject({ kind: 'increment', key: 'k', by: -5 });
     expect(await change('increment k')).toMatchObject({ kind: 'increment', key: 'k', by: 1 });
     expect(await change('append k -')).toMatchObject({ kind: 'append', key: 'k', value: { kind: 'standard-input' } });
-    expect(await change('set-add k m')).toMatchObject({ kind: 'add-to-set', key: 'k', member: 'm' });
-    expect(await change('set-remove k m')).toMatchObject({ kind: 'remove-from-set', key: 'k', member: 'm' });
+    expect(await change('add-to-set k m')).toMatchObject({ kind: 'add-to-set', key: 'k', member: 'm' });
+    expect(await change('remove-from-set k m')).toMatchObject({ kind: 'remove-from-set', key: 'k', member: 'm' });
     expect(await change('put k v --if-absent --ttl 2m')).toMatchObject({ kind: 'put', ifAbsent: true, ttlMs: 120_000 });
     expect(await change('batch')).toMatchObject({ kind: 'batch', operations: [] });
     expect((await ask('batch', 'put k v w', 'delete l', '--at', 'h:1', '--stable')).asked).toMatchObject([

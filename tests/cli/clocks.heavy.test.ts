@@ -6,8 +6,6 @@ import { Skips } from '../../src/kv/core/editions/skips.js';
 import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 import { Replica } from '../../src/kv/core/replica/replica.js';
 import { HYBRID_TICKS_PER_MS } from '../../src/kv/core/time/clock.js';
-import { Driver } from '../../src/kv/driver/driver.js';
-import { Notices } from '../../src/kv/driver/warnings.js';
 import { openReplica } from '../../src/server/library.js';
 import { caller, running } from '../console/running.js';
 import { jsonIn, run, start } from './running.js';
@@ -72,12 +70,9 @@ test('a wrong clock is shown beside the only peer, and then beside the agreed ti
   expect(await till.metric('barista_clock_error_seconds')).toBeNaN();
   await link(till, office);
   await expect.poll(() => till.metric('barista_clock_error_seconds')).toBeCloseTo(-3_600, -1);
-  expect(await linesOf('repair-clock', '--at', till.at)).toEqual([
-    expect.stringMatching(/^own till \S+Z$/),
-    expect.stringMatching(/^peer office \S+Z$/),
-    expect.stringMatching(/^notice the clocks of replicas till and office differ by 60 min/),
-    'Nothing was changed.',
-  ]);
+  expect(await linesOf('status', '--at', till.at)).toContainEqual(
+    expect.stringMatching(/^notice +the clocks of replicas till and office differ by 60 min/),
+  );
 
   await link(till, depot);
   const clocksAt = async ({ at }) => JSON.parse((await run(['status', '--json', '--at', at])).out).clocks;
@@ -86,8 +81,8 @@ test('a wrong clock is shown beside the only peer, and then beside the agreed ti
   expect([own + HOUR, agreed, ...peers.map(({ time }) => time)].map(isNow)).toEqual([true, true, true, true]);
   expect(peers.map(({ id }) => id).sort()).toEqual(['depot', 'office']);
   expect(await till.metric('barista_clock_error_seconds')).toBeCloseTo(-3_600, -1);
-  expect(await linesOf('repair-clock', '--at', till.at)).toContainEqual(
-    expect.stringMatching(/^notice the clock of replica till \(this machine\) is 60 min slow/),
+  expect(await linesOf('status', '--at', till.at)).toContainEqual(
+    expect.stringMatching(/^notice +the clock of replica till \(this machine\) is 60 min slow/),
   );
 
   const call = await consoleAt(till);
@@ -105,20 +100,6 @@ test('accept times that are far ahead are no fault of any clock', async () => {
   expect(await till.metric('barista_clock_error_seconds')).toBeCloseTo(0, 0);
   expect((await run(['status', '--at', till.at])).out).not.toMatch(/notice|drift/);
   expect((await linesOf('verify', '--at', till.at)).at(-1)).toMatch(/^equal up to \d+$/);
-});
-
-test('repair-clock asks an earlier version for no repair', async () => {
-  const { at } = await open('office');
-  const repair = vi.spyOn(Driver.prototype, 'repairClock');
-  vi.spyOn(Replica.prototype, 'clocks').mockReturnValue(undefined);
-  for (const method of ['list', 'check']) vi.spyOn(Notices.prototype, method).mockReturnValue([]);
-  onTestFinished(() => vi.restoreAllMocks());
-  expect(await run(['repair-clock', '--at', at])).toEqual({
-    status: 0,
-    out: expect.stringMatching(/runs an earlier version.*\nNothing was changed\.\n$/),
-    error: '',
-  });
-  expect(repair).not.toHaveBeenCalled();
 });
 
 test('history, conflicts, watches, the log and the console give the date of a write', async () => {

@@ -67,7 +67,6 @@ for (const [shell, complete] of Object.entries(SHELLS)) {
       expect(found(await complete('barista re'))).toEqual([
         'remove-from-set',
         'repair',
-        'repair-clock',
         'resqlite',
         'restore',
         'retire',

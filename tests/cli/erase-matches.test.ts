@@ -5,14 +5,6 @@ const KEY = { keys: ['customer/1'], prefix: null };
 const PREFIX = { keys: [], prefix: 'customer/' };
 const NOTHING = { present: [], deleted: [], tombstones: [] };
 
-test('a key is not taken as mistyped if a replica cannot list its tombstones', () => {
-  const matches = new Matches(KEY);
-  matches.add(NOTHING);
-  expect(matches.isMistyped).toBe(true);
-  matches.add({ present: [], deleted: [] });
-  expect(matches.isMistyped).toBe(false);
-});
-
 test.each([KEY, PREFIX])('an argument without a match names the unverified members: %j', (selection) => {
   const matches = new Matches(selection);
   matches.add(NOTHING);

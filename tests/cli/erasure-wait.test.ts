@@ -2,13 +2,10 @@ import { expect, test } from 'vitest';
 import { Erasure } from '../../src/cli/admin/erasure.js';
 import { VersionVector } from '../../src/kv/core/model/version-vector.js';
 
-const OF_0_5_0 = 'this replica refuses devices and queries: it waits for the rest of a snapshot from replica b';
-
 test.concurrent.each([
   { notices: ['other words'], noticeCodes: ['snapshot'], waits: true },
   { notices: ['other words'], noticeCodes: ['catching-up'], waits: true },
-  { notices: [OF_0_5_0], noticeCodes: undefined, waits: true },
-  { notices: [OF_0_5_0], noticeCodes: ['refused'], waits: false },
+  { notices: ['it waits for the rest of a snapshot from replica b'], noticeCodes: ['refused'], waits: false },
 ])('an erasure waits for a snapshot: $waits, with the codes $noticeCodes', async ({ waits, ...notice }) => {
   const steps = [];
   const status = { seen: new VersionVector(), stable: 0, waitsFor: [], unmet: [] };

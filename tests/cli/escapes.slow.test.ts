@@ -14,7 +14,7 @@ test('user data is escaped in the output of every command', async () => {
   const cert = `${certs}/replica-hub.crt`;
   const hub = await new Shop().open('hub', [], { tls: { cert }, group: 'g', sql: true });
   const barista = (words, options) => runHere([...words, '--at', addressOf(hub), '--tls-cert', cert], options);
-  await barista(['group', 'found']);
+  await barista(['group', 'init']);
   await hub.session().put(TEXT, TEXT);
   await hub.group.keys.put(TEXT, TEXT);
   await hub.group.tree.put(`/${TEXT}`, TEXT);
@@ -36,7 +36,7 @@ test('user data is escaped in the output of every command', async () => {
     ],
     ['limit', 'till', '--to', TEXT, '--authority', certs],
     ['tree', 'list', '/'],
-    ['tree', 'create', `/${TEXT}/`, '--numbered'],
+    ['tree', 'create', `/${TEXT}/`, '--sequential'],
     ['tree', 'get', `/${TEXT}/absent`],
     ...[['user', 'list'], ['keys'], ['store'], ['history', TEXT], ['group-keys', 'list', '--values']].flatMap(
       (words) => [words, [...words, '--json']],

@@ -34,7 +34,7 @@ beforeAll(async () => {
   replica = await openReplica({ id: 'depot', listen: 0, dataDir: join(top, 'data'), group: 'shop', sql: true });
   await replica.session().attachments('').put('photo', Buffer.from('a receipt'));
   const client = await connect({ endpoints: [addressOf(replica)] });
-  await client.foundGroup();
+  await client.initGroup();
   await client.close();
   await traced(['sql', 'shop', 'create table orders(what)']);
 }, 120_000);

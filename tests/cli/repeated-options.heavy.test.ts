@@ -115,7 +115,7 @@ test.each([
   ['hub', '--archive a/ --no-archive --archive b/', { archive: ['b/'] }, 2],
   ['sim', '--faults all --faults crash', { faults: ['crash'] }, 1],
   ['sim', '--history a --record b', { record: 'b' }, 1],
-  ['put', '--patience 1s --patience 2s', { replicationTimeout: 2_000 }, 1],
+  ['put', '--replication-timeout 1s --replication-timeout 2s', { replicationTimeout: 2_000 }, 1],
   ['certs', '--replicas a --replicas a', { replicas: ['a'] }, 0],
 ])('barista %s %s', async (name, words, values, count) => {
   expect(await parsed(name, words.split(' '))).toMatchObject({ values, warnings: { length: count } });

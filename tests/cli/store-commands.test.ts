@@ -44,20 +44,17 @@ test('a value with a time to live shows its expiry', async () => {
   expect(Date.parse(until) - before).toBeLessThan(3_660_000);
 });
 
-test('commands accept the names used by other stores, and their former names', async () => {
+test('commands accept the names used by other stores', async () => {
   const at = await replica();
   const barista = (...words) => run([...words, '--at', at]);
   expect(await barista('set', 'k', 'v')).toEqual(done());
   expect(await barista('ls')).toEqual(done('k\n'));
   expect(await barista('del', 'k')).toEqual(done());
-  expect(await barista('set-add', 'waiting', 'ana')).toEqual(done());
-  expect(await barista('set-remove', 'waiting', 'ana')).toEqual(done());
+  expect(await barista('add-to-set', 'waiting', 'ana')).toEqual(done());
+  expect(await barista('remove-from-set', 'waiting', 'ana')).toEqual(done());
   expect(await barista('store')).toEqual(done('waiting:[]\n'));
-  expect(await barista('put-if-absent', 'k', 'first')).toEqual(done());
-  expect((await barista('put-if-absent', 'k', 'second')).status).toBe(0);
+  expect(await barista('put', '--if-absent', 'k', 'first')).toEqual(done());
+  expect((await barista('put', '--if-absent', 'k', 'second')).status).toBe(0);
   expect(await barista('batch', 'addToSet waiting ana', 'setAdd other ben')).toEqual(done());
   expect(await barista('store')).toEqual(done('k:first\nother:["ben"]\nwaiting:["ana"]\n'));
-  const { out } = await run(['--help']);
-  expect(out).toContain('add-to-set ');
-  expect(out).not.toContain('set-add');
 });

@@ -63,7 +63,7 @@ const verify = async (...at) => {
   const { status, out, error } = await run([
     'verify',
     '--json',
-    '--patience',
+    '--replication-timeout',
     '100ms',
     ...at.flatMap((one) => ['--at', one]),
   ]);

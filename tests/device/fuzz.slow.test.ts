@@ -4,7 +4,15 @@ import { parseMessage } from '../../src/device/service/parse.js';
 import { cases } from '../support/length.js';
 import { World } from './world.js';
 
-const hello = (device, sync) => ({ type: 'hello', version: 1, user: 'eve', device, token: 'eve', sync });
+const hello = (device, sync) => ({
+  type: 'hello',
+  version: 1,
+  user: 'eve',
+  device,
+  writers: [[device.slice(12), 0]],
+  token: 'eve',
+  sync: sync && { resumes: true, ...sync },
+});
 const CURSOR = { seen: [['a#1', 5]], recent: [1, 1] };
 const OPERATIONS = [
   { kind: 'put', value: 'text', ttlMs: 60_000 },

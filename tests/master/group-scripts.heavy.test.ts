@@ -34,7 +34,7 @@ function drawScript(seed) {
   const lines = [
     ...servers.map((id) => `joinServer ${id}`),
     ...servers.map((id) => `joinClient c${id} ${id}`),
-    `foundGroup ${servers.join(' ')}`,
+    `initGroup ${servers.join(' ')}`,
   ];
   const forms = [
     () => `breakConnection ${server()} ${server()}`,

@@ -156,7 +156,7 @@ describe('completion', () => {
     ['get a', ['ana ']],
     ['get ana ', []],
     ['killServer s', ['s1 ', 's2 ']],
-    ['foundGroup s1 s', ['s1 ', 's2 ']],
+    ['initGroup s1 s', ['s1 ', 's2 ']],
     ['killServer "', ['"till one" ']],
     ['joinServer ', []],
     ['joinClient c s', ['s1 ', 's2 ']],

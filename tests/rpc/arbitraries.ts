@@ -484,7 +484,6 @@ export const throttleRequest = fc.record(
 
 export const unlinkRequest = fc.record({ peer: replicaId });
 export const retireRequest = fc.record({ id: replicaId });
-export const clockRepair = fc.record({ errorMs: time, isSkipped: fc.boolean() });
 const drift = fc.record({ origin, aheadMs: time });
 const progress = fc.record({ done: time, total: time, perSecond: time });
 const earlierStatus = fc.record({

@@ -21,19 +21,6 @@ test('a reason of a later release is ignored', () => {
   expect([error.code, error.reason]).toEqual(['ERR_SQL_BUSY', undefined]);
 });
 
-test.each([
-  ['ERR_SQL_BUSY', 'the statement takes longer than it may', 'still-executing'],
-  ['ERR_OUTCOME', 'the request was executed, but its result is no longer available', 'result-lost'],
-  ['ERR_GROUP', 'group shop is not founded here yet', 'not-bootstrapped'],
-  ['ERR_OVERLOADED', 'the group has reached its limit of 64 databases', 'limit-reached'],
-  ['ERR_OVERLOADED', '10000 commands are waiting to commit', undefined],
-  ['ERR_SQL', 'the statement takes longer than it may', undefined],
-  ['ERR_SQL', 'no such table: group shop is not founded here yet', undefined],
-  ['ERR_SQL_BUSY', 'locked by the statement takes longer than it may', undefined],
-])('from a server that sends no reason, %s "%s" has the reason %s', (code, message, reason) => {
-  expect(received(code, message).reason).toBe(reason);
-});
-
 test('a reason survives new advice and a new message', () => {
   const error = new BaristaError('ERR_SQL_BUSY', 'busy', { reason: 'locked' });
   expect(error.advised('Wait.').told('get: busy').reason).toBe('locked');

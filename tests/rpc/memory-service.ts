@@ -182,7 +182,6 @@ export function memoryService(overrides: Partial<KvService> = {}): KvService {
       done(succeed({ entries: entries.slice(0, writesMax), more: entries.length > writesMax }));
     },
     retire: (_request, done) => done(succeed(undefined)),
-    repairClock: (done) => done(succeed({ errorMs: 0, isSkipped: false })),
     authenticate: (_request, done) => done(succeed({ user: { kind: 'user', name: 'ann' } })),
     shutdown: (done) => done(succeed(undefined)),
     ...overrides,

@@ -55,7 +55,6 @@ export const MESSAGES: readonly MessageCase[] = [
   messageCase(admin.throttleRequest, arbitrary.throttleRequest),
   messageCase(admin.unlinkRequest, arbitrary.unlinkRequest),
   messageCase(admin.retireRequest, arbitrary.retireRequest),
-  messageCase(admin.clockRepair, arbitrary.clockRepair),
   messageCase(admin.stabilizeRequest, arbitrary.stabilizeRequest),
   messageCase(admin.stabilizeReply, arbitrary.stabilizeReply),
   messageCase(admin.storeRequest, arbitrary.storeRequest),

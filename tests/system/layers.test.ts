@@ -253,8 +253,10 @@ describe('the source tree', () => {
   });
 
   test('the central rules do not mention earlier editions', () => {
-    // The codec stores the flag of a resubmitted write, and an attestation names the present edition.
-    const rules = sources.filter(({ path }) => CENTRAL_RULES.test(path) && !path.endsWith('write-codec.ts'));
+    // The codec stores the flag of a resubmitted write. The gate and the attestations name the present editions.
+    const rules = sources.filter(
+      ({ path }) => CENTRAL_RULES.test(path) && !/(?:write-codec|release-gate)\.ts$/.test(path),
+    );
     const mentions = ({ text }) =>
       /edition|resubmit|earlier (?:release|version)/i.test(text.replaceAll(/^import [^;]*;|edition: EDITION/gm, ''));
     expect(rules.length).toBeGreaterThan(40);

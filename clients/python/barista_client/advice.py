@@ -20,7 +20,7 @@ ADVICE: Mapping[str, str] = {
     "ERR_UNKNOWN_METHOD": "Upgrade the replica. Method names have the form Service:method; see barista.thrift.",
     "ERR_OVERLOADED": "Retry shortly.",
     "ERR_CLUSTER_MISMATCH": "Replicas sync only within one cluster. Start them with the same --cluster.",
-    "ERR_VERSION_MISMATCH": "Upgrade the replica with the older version.",
+    "ERR_VERSION_MISMATCH": "Upgrade the one with the older release.",
     "ERR_TIE_BREAK_MISMATCH": "Start every replica of the cluster with the same --tie-break.",
     "ERR_CLOCK_MISMATCH": "Start every replica of the cluster with the same --clock.",
     "ERR_HISTORY_MISMATCH": "Start every replica of the cluster with the same --history.",

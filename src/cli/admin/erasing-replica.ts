@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Address } from '../../base/address.js';
-import { BaristaError } from '../../base/errors.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';
 import type { Connected } from '../../client/connect-all.js';
@@ -125,14 +125,13 @@ export class ErasingReplica {
     return losers.length;
   }
 
-  /** Removes the reasons of the refusals up to an accept time. Returns null if the replica is too old for that. */
-  async removeReasons(reasonsUpTo: number): Promise<Reasons | null> {
+  /** Removes the reasons of the refusals up to an accept time. */
+  async removeReasons(reasonsUpTo: number): Promise<Reasons> {
     const request = { keys: [], prefix: null, removesContent: false, reasonsUpTo, removesReasons: true };
     const counts = { held: 0, removed: 0 };
     let after: string | null = null;
     do {
-      const { reasons, reasonsRemoved = 0, upTo }: RemainsReply = await this.#remains({ after, ...request });
-      if (reasons === undefined) return null;
+      const { reasons = 0, reasonsRemoved = 0, upTo }: RemainsReply = await this.#remains({ after, ...request });
       counts.held += reasons;
       counts.removed += reasonsRemoved;
       after = upTo;
@@ -157,8 +156,14 @@ export class ErasingReplica {
       });
   }
 
-  #remains(request: RemainsRequest): Promise<RemainsReply> {
-    return promised((done) => this.#connection.call('remains', request, this.#request.timeoutMs, done));
+  /** Refuses a replica that would keep some traces. The first call of an erasure changes nothing. */
+  async #remains(request: RemainsRequest): Promise<RemainsReply> {
+    const reply = await promised<RemainsReply>((done) =>
+      this.#connection.call('remains', request, this.#request.timeoutMs, done),
+    ).catch((thrown) => (toBaristaError(thrown).code === 'ERR_UNKNOWN_METHOD' ? null : Promise.reject(thrown)));
+    if (reply !== null && (reply.tombstones ?? reply.reasons) !== undefined) return reply;
+    const advice = 'Nothing was changed there. Upgrade it.';
+    throw new BaristaError('ERR_VERSION_MISMATCH', 'its release is too old to erase every trace of a key', { advice });
   }
 
   #stabilize(

@@ -5,7 +5,7 @@ import { handledBy } from '../kv/client-request.js';
 const HELP = `
 Ask any unrestricted replica. It also knows the members that are behind NAT,
 several links away or switched off. A member needs attention if it has a notice.
-Releases up to 0.5.0 publish nothing about themselves, and show as "unknown".
+A member that has yet to publish its facts shows the release "unknown".
 
 With --json, it prints one line for each member. Times are Unix milliseconds,
 and an unknown value is null:

@@ -79,7 +79,7 @@ With --json:
 Exit status:
   0  equal
   1  different
-  2  unknown: a replica is unreachable, runs an earlier version, is installing
+  2  unknown: a replica is unreachable, is installing
      a snapshot or has an unfinished sync; every key is moving; or an invalid
      option
 
@@ -256,31 +256,6 @@ Example:
     );
   onAction<readonly [string]>(retire, 'one', run, ([id]) =>
     handledBy(async () => (await import('./retire-run.js')).handleRetire, { kind: 'retire', id }),
-  );
-
-  const repairClock = addCommand(program, 'repair-clock', 'one')
-    .summary('show the clocks that a replica knows; changes nothing')
-    .description(
-      "Shows the clock of a replica's machine, those of its peers, and the time that they agree on. It changes " +
-        'nothing: timestamps that a wrong clock left in the future only order writes, and need no repair.',
-    )
-    .addHelpText(
-      'after',
-      `
-If a clock is wrong, set it to the true UTC time, for example with NTP. The
-replica needs no restart. Prints one fact per line, with times in UTC, and then
-"Nothing was changed.":
-  own ID TIME|unset   the clock of the replica's machine
-  peer ID TIME|unset  each peer that it has synced with in the last hour
-  agreed TIME         the time by which values expire; omitted if the replica
-                      knows too few clocks
-  notice TEXT         each clock that is wrong by more than a minute
-
-Example:
-  barista repair-clock --at 127.0.0.1:7070`,
-    );
-  onAction(repairClock, 'one', run, () =>
-    handledBy(async () => (await import('./replica-run.js')).handleRepairClock, { kind: 'repair-clock' }),
   );
 
   const compact = addCommand(program, 'compact', 'one')

@@ -116,11 +116,7 @@ async function renew(
   // One that began later would be rejected by a peer whose clock is behind.
   const validity = { from: Date.parse(validFrom), until: endOf(task.days) };
   const certificate = certify(clusterOf(authority), { kind: 'replica', name: id }, publicKey, validity, authority);
-  const stamp = await publish(replica, timeoutMs, authority, id, certificate).catch((thrown) => {
-    const error = toBaristaError(thrown);
-    const advice = 'If the release of that replica lacks this command, upgrade it, or name another with --at.';
-    throw error.code === 'ERR_DENIED' ? error.advised(advice) : error;
-  });
+  const stamp = await publish(replica, timeoutMs, authority, id, certificate);
   try {
     saveIssued(task.authority, authority, id, certificate);
   } catch (thrown) {

@@ -26,7 +26,7 @@ export async function handleRetire(request: ClientRequest, { id }: RetireTask): 
 
     // Without a match, the replica says why it refuses.
     if (matched !== undefined) {
-      // A restricted replica, or one of an earlier release, has no list of the fleet.
+      // A restricted replica has no list of the fleet.
       const member = (await askFleet(replica, timeoutMs).catch(() => [])).find((it) => it.id === id);
       say(`${id} matches the member ${name} of cluster ${status.terms.cluster}${contactOf(member)}`);
       for (const { text } of member?.notices ?? []) say(`notice ${id}: ${text}`);

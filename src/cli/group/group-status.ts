@@ -94,6 +94,7 @@ export function groupStatusJson(report: GroupReport): unknown {
         number,
         part,
         at: formatAddress(address),
+        release: own?.release ?? null,
         holds,
         behind,
         silentMs,
@@ -241,6 +242,11 @@ function noticesOfConfiguration(
   if (own?.id === state.id && (ownOrder !== order || (own.version ?? 1) < (state.requiredVersion ?? 1))) {
     const cause = ownOrder === order ? 'is too old to read the log' : `uses --order ${ownOrder}, not ${order}`;
     notices.push(`${replica} ${cause}: upgrade it, or replace it`);
+  }
+  if (state.outdated?.includes(number) === true) {
+    notices.push(
+      `${replica} runs an earlier release than ${state.members.find((one) => one.number === state.number)?.replica ?? 'its peers'}: upgrade it`,
+    );
   }
   if (own?.id === state.id && own.missingServices !== undefined) {
     const options = optionsOf(own.missingServices);

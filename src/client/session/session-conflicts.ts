@@ -75,7 +75,7 @@ export class SessionConflicts<V> implements Conflicts<V> {
   async count(): Promise<number> {
     const from = this.#position === null ? this.#from : ({ kind: 'cursor', cursor: this.#position } as const);
     let count = 0;
-    // A replica of an earlier release sends no total, so its conflicts are fetched and counted.
+    // A replica that is still searching its log sends no total, so its conflicts are fetched and counted.
     const ask: AskConflicts = (at) => this.#steps.ask(at, count === 0 ? 1 : undefined);
     for await (const { conflicts, total } of pagesOf(ask, from)) {
       if (total !== undefined) return count + total;

@@ -5,6 +5,7 @@ import type { Rewind } from '../../kv/core/reads/claimed-state.js';
 import { PROGRESS_WAIT_MS } from '../protocol/limits.js';
 import type { Channel } from '../protocol/messages.js';
 import { type ConnectionContext, DeviceConnection } from './connection.js';
+import { OutdatedDevices } from './outdated-devices.js';
 import type { Authorize, DeviceCounts, DeviceServiceOptions, Grant } from './ports.js';
 
 /** How often the connections are checked for silence and expired tokens. One timer serves all of them. */
@@ -13,13 +14,20 @@ const CHECK_MS = 15_000;
 /** Serves devices from a replica, over any transport. It keeps nothing about a device that is not connected. */
 export class DeviceService<G extends Grant = Grant> {
   readonly counts: DeviceCounts = { accepted: 0, refused: 0, states: 0, rejected: 0 };
+  readonly outdated: OutdatedDevices;
   readonly #context: ConnectionContext<G>;
   readonly #connections = new Set<DeviceConnection<G>>();
   #cancelCheck: Cancel | null = null;
   #isSearching = false;
 
   constructor(options: DeviceServiceOptions<G>) {
-    this.#context = { ...options, counts: this.counts, search: (cursor) => this.#search(cursor) };
+    this.outdated = new OutdatedDevices(options.clock, options.log);
+    this.#context = {
+      ...options,
+      counts: this.counts,
+      outdated: this.outdated,
+      search: (cursor) => this.#search(cursor),
+    };
   }
 
   get connections(): ReadonlySet<DeviceConnection<G>> {

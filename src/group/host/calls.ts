@@ -163,6 +163,10 @@ export interface GroupStatus {
   readonly missingServices?: readonly string[];
   /** The failures that the member's clients meet; absent: none. */
   readonly symptoms?: readonly Symptom[];
+  /** The version of Barista that the replica runs. Release 0.8.0 omits it. */
+  readonly release?: string;
+  /** The members whose probes have a lower edition than this replica's; absent: none. */
+  readonly outdated?: readonly MemberNumber[];
 }
 
 /** Describes group data that was copied, or restored from a backup. It serves no requests until it resumes. */
@@ -262,6 +266,8 @@ export interface Probe {
   readonly services?: readonly string[];
   /** The number of SQL databases that the sender could not serve as the leader. Absent: none, or release 0.7.0 or earlier. */
   readonly unserved?: number;
+  /** The sender's edition. Absent: release 0.8.0 or earlier. */
+  readonly edition?: number;
 }
 
 /** Raft messages from one member to another. */

@@ -13,6 +13,7 @@ import type { Entry, MemberNumber, Members, Position, SnapshotHead } from '../ra
 import { Member } from '../raft/member.js';
 import type { Message, SnapshotChunk } from '../raft/message.js';
 import type { GroupRecords } from '../raft/records.js';
+import { parseMember } from './address-book.js';
 import type { NodeReply, NodeRequest, SqlReply, SqlRequest } from './calls.js';
 import type { Events, WatchedNodes } from './events.js';
 import { KeyExpiry } from './key-expiry.js';
@@ -371,15 +372,17 @@ export class GroupHost {
     if (versionOfCommand(command) === 1) return this.#append(command, done);
     // The group clock is known only after all entries of earlier leaders are applied.
     if (this.#leaderEpoch !== this.#member.epoch) return done(fail(NO_LEADER));
-    if (!this.#mayUpgrade()) return done(fail(notUpgraded()));
+    const awaited = this.#awaitedForUpgrade();
+    if (awaited.length > 0) return done(fail(notUpgraded(awaited)));
     this.#append(this.#expiry.stamp(command, this.#parts.clock.now()), done);
   }
 
-  /** True if commands of the newest version may enter the log. */
-  #mayUpgrade(): boolean {
-    const reads = (number: MemberNumber): boolean =>
-      number === this.self || (this.#parts.peers.versionOf(number) ?? 1) >= GROUP_VERSION;
-    return this.#state.version === GROUP_VERSION || [...this.members.keys()].every(reads);
+  /** The members that have not reported that they read commands of the newest version. Such commands wait for them. */
+  #awaitedForUpgrade(): readonly string[] {
+    if (this.#state.version === GROUP_VERSION) return [];
+    return [...this.members]
+      .filter(([number]) => number !== this.self && (this.#parts.peers.versionOf(number) ?? 1) < GROUP_VERSION)
+      .map(([, member]) => parseMember(member).replica);
   }
 
   #noteVersions(entries: readonly Entry[]): void {
@@ -574,7 +577,7 @@ export class GroupHost {
     if (this.#leaderEpoch !== this.#member.epoch || !this.#member.acceptsProposals) return;
     for (const end of this.#sessions.takeCommands(now)) this.#member.propose(end);
     // An `expire` command also switches the state to version 2, whose limits stop its growth.
-    const expire = this.#expiry.takeCommand(now, this.#state.needsUpgrade && this.#mayUpgrade());
+    const expire = this.#expiry.takeCommand(now, this.#state.needsUpgrade && this.#awaitedForUpgrade().length === 0);
     if (expire !== null) this.#member.propose(expire);
   }
 
@@ -619,7 +622,9 @@ function isVisible({ space, path }: IndexedEvent): boolean {
   return !isReserved(space, path);
 }
 
-function notUpgraded(): BaristaError {
-  const message = 'expiring keys need Barista 0.2.0 or later on every member, and not all have reported that';
-  return new BaristaError('ERR_GROUP', message, { advice: 'Nothing was changed. Upgrade and start all members.' });
+function notUpgraded(awaited: readonly string[]): BaristaError {
+  const message = `this write waits until ${awaited.join(', ')} can read it`;
+  return new BaristaError('ERR_GROUP', message, {
+    advice: 'Nothing was changed. Start each such member, and upgrade it if necessary.',
+  });
 }

@@ -36,6 +36,8 @@ import { type Symptom, SymptomTimer } from './symptoms.js';
 const DISK_RETRY_MS = 2_000;
 
 export interface ServedGroupParts {
+  /** The version of Barista, for the status. */
+  readonly release?: string;
   /** The name of the group. */
   readonly name: string;
   /** Null: the log is in memory, and after a restart the replica must rejoin as a new member. */

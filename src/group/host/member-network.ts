@@ -99,6 +99,11 @@ export class MemberNetwork implements GroupPeers {
     return this.#host === null ? [] : this.#prober.services.missing(this.#host);
   }
 
+  /** The members that run an earlier release than this one. */
+  get outdated(): readonly MemberNumber[] {
+    return [...this.#prober.outdated].filter((number) => this.#host?.members.has(number) === true);
+  }
+
   runsFewerServices(number: MemberNumber): boolean {
     return this.#host !== null && this.#prober.services.advantageOf(this.#host, number) < 0;
   }

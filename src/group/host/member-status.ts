@@ -13,6 +13,7 @@ export function statusOf(local: LocalMember, parts: ServedGroupParts): GroupStat
   const lineage = identity === null ? null : lineageOf(identity);
   const revoked = local.revokedMembers();
   const missingServices = host === null ? [] : local.peers.missingServices;
+  const outdated = host === null ? [] : local.peers.outdated;
   const leader = host?.leader ?? null;
   // A member with a failed disk receives no messages, so its leader is stale. So is a leader that it refuses.
   const isLeaderStale = fault !== null || (leader !== null && revoked.includes(leader));
@@ -47,6 +48,8 @@ export function statusOf(local: LocalMember, parts: ServedGroupParts): GroupStat
     ...(awakeReason === null ? {} : { awakeReason }),
     ...(revoked.length === 0 ? {} : { revoked }),
     ...(missingServices.length === 0 ? {} : { missingServices }),
+    ...(parts.release === undefined ? {} : { release: parts.release }),
+    ...(outdated.length === 0 ? {} : { outdated }),
     ...(symptoms.length === 0 ? {} : { symptoms }),
   };
 }

@@ -1,6 +1,7 @@
 import { type Address, formatAddress, isSameAddress } from '../../base/address.js';
 import type { Log } from '../../base/log.js';
 import type { Done } from '../../base/outcome.js';
+import { EDITION } from '../../base/release.js';
 import type { Cancel, Timers } from '../../base/time.js';
 import { GROUP_VERSION } from '../machine/group-codec.js';
 import type { MemberEntry, MemberNumber } from '../raft/entry.js';
@@ -49,7 +50,7 @@ export interface ProberParts {
 
 /**
  * Probes every other member once per two election timeouts. Probes spread the addresses of members that have moved,
- * the version that each member reads, its services, how many SQL databases it cannot serve, which members cannot be
+ * the edition of each member and the version that it reads, its services, how many SQL databases it cannot serve, which members cannot be
  * reached, and whether the group may go quiet. They do not need a leader.
  */
 export class Prober {
@@ -63,6 +64,8 @@ export class Prober {
   /** The peers whose last probe agreed that the group may go quiet. */
   readonly #agreeing = new Set<MemberNumber>();
   readonly #unserved = new Map<MemberNumber, number>();
+  /** The peers whose last probe had a lower edition than this member's. */
+  readonly outdated = new Set<MemberNumber>();
   #quietRounds = 0;
   /** The leader's heartbeats since the group went quiet. All followers have the same count. */
   #quietHeartbeats = 0;
@@ -257,16 +260,26 @@ export class Prober {
     const { unreachable } = this.reachability;
     const { services } = this.#parts;
     const unserved = this.#host?.isRunning === false ? ALL_DATABASES : this.#parts.unserved();
-    const probe = { version: GROUP_VERSION, addresses, unreachable, mayQuiesce: this.#agrees, services };
+    const probe = {
+      version: GROUP_VERSION,
+      edition: EDITION,
+      addresses,
+      unreachable,
+      mayQuiesce: this.#agrees,
+      services,
+    };
     return unserved === 0 ? probe : { unserved, ...probe };
   }
 
-  #receive(from: MemberNumber, { version, addresses, unreachable, mayQuiesce, services, unserved = 0 }: Probe): void {
+  #receive(from: MemberNumber, probe: Probe): void {
+    const { version, edition = 0, addresses, unreachable, mayQuiesce, services, unserved = 0 } = probe;
     const members = this.#host?.members;
     if (members === undefined) return;
     if (this.addresses.merge(addresses, members, members.get(this.#parts.self))) this.#spread();
     if (!members.has(from)) return;
     this.#setVersion(from, version);
+    if (edition < EDITION) this.outdated.add(from);
+    else this.outdated.delete(from);
     this.services.reported(from, services);
     this.#unserved.set(from, unserved);
     if (mayQuiesce === true) this.#agreeing.add(from);

@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { checkServerIdentity, type PeerCertificate, TLSSocket } from 'node:tls';
 import type { WebSocket } from 'ws';
 import { BaristaError, isErrorCode, toBaristaError } from '../../base/errors.js';
+import { RELEASE_MIN } from '../../base/release.js';
 import { describeStepFailure, type Step, StepError } from '../../base/step-error.js';
 import { DeflateHistory } from '../../net/deflate-history.js';
 import { webFailureOf } from '../../net/dial-http.js';
@@ -63,7 +64,7 @@ export class HubLink implements HubCalls {
   #turn: number;
   #socket: DialedWebSocket | null = null;
   readonly #cuts = new Cuts();
-  /** Null unless the worker of the connection has agreed to be quiet. */
+  /** These two are null until the worker has accepted the connection. */
   #heads: { readonly sent: DeflateHistory; readonly received: DeflateHistory } | null = null;
   #paced: PacedSender | null = null;
   #pending: Pending | null = null;
@@ -207,10 +208,11 @@ export class HubLink implements HubCalls {
         if (shown !== undefined) this.#chain = chainOfPeer(shown);
         const countTraffic = this.meter.watch(response.socket);
         socket.on('message', countTraffic).on('ping', countTraffic);
-        const isQuiet = QUIET_HEADER in response.headers && socket === this.#socket;
-        if (isQuiet) this.#heads = { sent: new DeflateHistory(), received: new DeflateHistory() };
-        if (isQuiet) this.#paced = new PacedSender(socket, response.socket);
-        keepAlive(socket, response.socket, isQuiet ? () => this.#pending && this.#calls : null);
+        if (socket !== this.#socket) return;
+        if (!(QUIET_HEADER in response.headers)) return this.#drop(socket, outdatedWorker(url));
+        this.#heads = { sent: new DeflateHistory(), received: new DeflateHistory() };
+        this.#paced = new PacedSender(socket, response.socket);
+        keepAlive(socket, response.socket, () => this.#pending && this.#calls);
       })
       .once('open', () => this.#send(socket, first))
       .once('unexpected-response', (_request, response) => {
@@ -224,8 +226,7 @@ export class HubLink implements HubCalls {
 
   #send(socket: DialedWebSocket, bytes: Uint8Array): void {
     this.#sentAt = monotonicMs();
-    if (this.#paced === null) return socket.sendWatched(bytes);
-    this.#paced.send(bytes);
+    this.#paced?.send(bytes);
     socket.watchSent(bytes.length);
   }
 
@@ -302,4 +303,11 @@ function paused(): BaristaError {
 
 function closed(): BaristaError {
   return new BaristaError('ERR_CLOSED', 'the replica was closed');
+}
+
+function outdatedWorker({ host }: URL): BaristaError {
+  const advice = 'Upgrade the workers before the sites. This replica keeps its writes, and sends them then.';
+  return new BaristaError('ERR_VERSION_MISMATCH', `the worker at ${host} runs a release before ${RELEASE_MIN}`, {
+    advice,
+  });
 }

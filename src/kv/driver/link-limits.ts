@@ -58,7 +58,7 @@ export class LinkLimits {
     return this.#peers.get(peer);
   }
 
-  /** The error for the calls of a paused link; null if it is not paused. Earlier releases retry that code only rarely. */
+  /** The error for the calls of a paused link; null if it is not paused. */
   refusalOf(peer: ReplicaId): BaristaError | null {
     if (this.#peers.get(peer)?.throttle.paused !== true) return null;
     const self = this.#parts.self();

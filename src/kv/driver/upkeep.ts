@@ -49,7 +49,8 @@ export class Upkeep {
       answers.unflushed.claimed(claimed);
     }
     answers.changed();
-    if (!more && current.replica.status.awaitsMembers) eager.ask({ needsReports: true });
+    const { status, gate: releases } = current.replica;
+    if (!more && (status.awaitsMembers || releases.takeReportTurn())) eager.ask({ needsReports: true });
     // Without anti-entropy, unreplicated writes are expected, and no reason for a warning. Nor are those that
     // were in flight between two steps.
     if (settings.antiEntropyMs !== null && !more) notices.check();

@@ -211,13 +211,11 @@ function* writesOf<Op>(
 
 /** Copies the state, because the caller keeps modifying its vectors. */
 function copyOf(state: ReplicaState): ReplicaState {
-  const { baseVector, formerStamps, retired, resume, store } = state;
+  const { baseVector, formerStamps, retired } = state;
   return {
     ...state,
     baseVector: baseVector.clone(),
     formerStamps: formerStamps.clone(),
     retired: [...retired],
-    resume: resume === null ? null : { received: resume.received.clone(), target: resume.target.clone() },
-    store: store === null ? null : { ...store },
   };
 }

@@ -381,6 +381,8 @@ export const groupState: Codec<GroupStatus> = recordOf<GroupStatus>('GroupState'
   revoked: optional(22, list(time)),
   missingServices: optional(23, list(clusterName)),
   symptoms: optional(24, list(symptom)),
+  release: optional(30, clusterName),
+  outdated: optional(31, list(time)),
 });
 
 export const foundRequest: Codec<InitRequest> = recordOf<InitRequest>('FoundRequest', {
@@ -438,7 +440,8 @@ const probe: Codec<Probe> = structOf<Probe>('MemberProbe')
   .optional(6, 'mayQuiesce', bool)
   .optional(7, 'services', list(clusterName))
   .optional(8, 'unserved', count)
-  .build((version, addresses, unreachable, host, port, mayQuiesce, services, unserved) => ({
+  .optional(9, 'edition', count)
+  .build((version, addresses, unreachable, host, port, mayQuiesce, services, unserved, edition) => ({
     version,
     addresses,
     unreachable,
@@ -446,6 +449,7 @@ const probe: Codec<Probe> = structOf<Probe>('MemberProbe')
     ...(mayQuiesce === null ? {} : { mayQuiesce }),
     ...(services === null ? {} : { services }),
     ...(unserved === null ? {} : { unserved }),
+    ...(edition === null ? {} : { edition }),
   }));
 
 export const tellRequest: Codec<RaftRequest> = structOf<RaftRequest>('TellRequest')

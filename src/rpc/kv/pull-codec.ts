@@ -179,9 +179,11 @@ export const standing: Codec<CompactionStatus> = structOf<CompactionStatus>('Sta
   .optional(7, 'hasUnmet', bool, ({ hasUnmet }) => hasUnmet ?? null)
   .optional(8, 'isEstablished', bool, ({ isEstablished }) => isEstablished ?? null)
   .optional(9, 'relays', list(replicaId), ({ relays }) => relays ?? null)
-  .build((base, admitsAfter, clock, members, isNew, isPartial, hasUnmet, isEstablished, relays) => {
-    const standing =
+  .optional(10, 'requiredEdition', count, ({ requiredEdition }) => requiredEdition ?? null)
+  .build((base, admitsAfter, clock, members, isNew, isPartial, hasUnmet, isEstablished, relays, requiredEdition) => {
+    const plain =
       relays === null ? { base, admitsAfter, clock, members } : { base, admitsAfter, clock, members, relays };
+    const standing = requiredEdition === null ? plain : { requiredEdition, ...plain };
     if (!isNew) return standing;
     const flags = { ...(isPartial && { isPartial }), ...(hasUnmet && { hasUnmet }) };
     return { isNew, ...flags, ...(isEstablished && { isEstablished }), ...standing };

@@ -90,7 +90,7 @@ export function saveIssued(
   return path;
 }
 
-/** Writes a certificate to the store. A replica of release 0.4.0 or earlier refuses that with ERR_DENIED. */
+/** Writes a certificate to the store. */
 export function publish(
   replica: ReplicaConnection,
   timeoutMs: number,

@@ -4,8 +4,11 @@ import { noticesIn } from '../../client/status-notices.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import { expiryWarning, trustWarnings } from '../../net/tls/expiry.js';
 import { certificateFault, certificateNotices } from '../metrics/certificate-notices.js';
+import { version } from '../version.js';
 import type { Opened } from './assembly.js';
 import type { Store } from './store.js';
+
+const RELEASE = version();
 
 /** Whether the replica is open to everyone, and when its certificates expire. */
 export type Access = Pick<Status, 'open' | 'certificatesEnd'>;
@@ -25,12 +28,12 @@ export function statusOf(store: Store, opened: Opened, done: Done<Status>): void
       ...coded('hub', ...(uplink?.notices ?? [])),
       ...coded('throttle', strayThrottleNotice(store, status)),
       ...coded('group', ...(group?.notices ?? [])),
+      ...coded('rejected', ...(web?.notices ?? [])),
       ...noticesIn(status),
     ];
     const devices = web && { devices: web.counts().connected, ...(web.url !== null && { web: web.url }) };
-    done(
-      succeed({ ...status, ...noticeFields(all), accepted: driver.accepted, ...accessOf(store, opened), ...devices }),
-    );
+    const facts = { release: RELEASE, accepted: driver.accepted, ...accessOf(store, opened), ...devices };
+    done(succeed({ ...status, ...noticeFields(all), ...facts }));
   });
 }
 

@@ -9,7 +9,6 @@ import { type Done, fail, succeed } from '../../base/outcome.js';
 import { Archive } from '../../kv/core/bases/archive.js';
 import type * as messages from '../../kv/core/messages/attachment.js';
 import type { Answering, AttachmentCallName } from '../../kv/core/messages/calls.js';
-import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { FlushedStorage } from '../../kv/core/ports/storage.js';
 import type { Driver } from '../../kv/driver/driver.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
@@ -68,7 +67,7 @@ export class AttachmentService {
     const { store, storage, driver, graceMs } = parts;
     this.#parts = parts;
     this.store = store;
-    this.#keys = new Archive(storage, kvMachine, {}, new VersionVector());
+    this.#keys = new Archive(storage, kvMachine);
     this.#replicator = new Replicator({
       ...parts,
       peers: () => reachablePeers(driver),

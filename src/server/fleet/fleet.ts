@@ -255,7 +255,7 @@ export class Fleet {
     }
   }
 
-  /** Attestations also arrive in bundles, and through earlier releases. One that is dated ahead tells no time. */
+  /** Attestations also arrive in bundles. One that is dated ahead tells no time. */
   #noteAttestations(): void {
     const [{ membership, terms }, now] = [this.#parts.driver.feeds.core, this.#now];
     for (const { origin, clock } of terms.clock === 'hybrid' ? membership.reportOfOthers().attestations : []) {

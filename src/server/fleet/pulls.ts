@@ -8,8 +8,8 @@ import type { StoreConnection } from '../environment.js';
 import type { Fleet } from './fleet.js';
 
 /*
- * Fleet records travel in pull requests and their replies. They so cross a one-way link in both directions, need no
- * connection of their own, and are ignored by earlier releases. They count only if the pull was admitted.
+ * Fleet records travel in pull requests and their replies. They so cross a one-way link in both directions, and need no
+ * connection of their own. They count only if the pull was admitted.
  */
 
 type Pull = Answering<KvOperation, Uint8Array>['pull'];
@@ -28,7 +28,6 @@ export function askingWithFleet(
     plain(whole, timeoutMs, (outcome) => {
       if (outcome.ok && replicaIdOf(outcome.value.from) === peer) {
         const { fleet: news }: WithFleetNews<PullBatch<KvOperation>> = outcome.value;
-        if (news === undefined && sent !== undefined) fleet.records.forget(peer);
         fleet.heard(peer, news);
       }
       done(outcome);

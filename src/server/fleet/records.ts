@@ -93,7 +93,7 @@ export class FleetRecords {
   /** The next message for a peer; undefined if there is nothing to say, unless it `isAnswer` to one. */
   newsFor(peer: ReplicaId, isAnswer: boolean): FleetNews | undefined {
     const channel = this.#channels.get(peer);
-    // An earlier release would never confirm a record, so the first message has none.
+    // The peer's answer opens the channel, and says which records it has.
     if (channel === undefined) return { upTo: this.#first, received: 0, records: [] };
 
     const news = this.#next(peer, channel);
@@ -124,15 +124,10 @@ export class FleetRecords {
     }
   }
 
-  /** Starts again with a peer that did not answer a message. It now runs an earlier release. */
-  forget(peer: ReplicaId): void {
-    this.#channels.delete(peer);
-  }
-
   /** Starts again with each peer whose restriction has changed, since it gets and gives other records now. */
   recheckTrust(): void {
     for (const [peer, { isRestricted }] of this.#channels) {
-      if (isRestricted !== this.#trust.isRestricted(peer)) this.forget(peer);
+      if (isRestricted !== this.#trust.isRestricted(peer)) this.#channels.delete(peer);
     }
   }
 

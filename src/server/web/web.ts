@@ -49,6 +49,11 @@ export class Web {
     return this.endpoints.some(({ isOpen }) => isOpen);
   }
 
+  /** Names the users whose devices are refused because of their release. */
+  get notices(): readonly string[] {
+    return this.endpoints.flatMap(({ notice }) => notice ?? []);
+  }
+
   counts(): WebCounts {
     const sum = { ...this.#past, connected: 0, pending: 0, heldBytes: 0 };
     for (const { counts, load } of this.#endpoints.keys()) addTo(sum, { ...counts, ...load });

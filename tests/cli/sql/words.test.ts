@@ -33,7 +33,7 @@ test('SQL may be given in place of a file, as with sqlite3', async () => {
   onTestFinished(() => replica.close());
   const at = `127.0.0.1:${replica.address.port}`;
   const client = await connect({ endpoints: [at] });
-  await client.foundGroup();
+  await client.initGroup();
   await client.close();
   const answers = [];
   for (const words of [

@@ -131,7 +131,6 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'replica.unlink': 'tests/client/library/embedded.test.ts',
   'replica.status': 'tests/client/library/embedded.test.ts',
   'replica.initGroup': 'tests/group/sqlite/open-transactions.heavy.test.ts',
-  'replica.foundGroup': 'tests/server/access/reserved.test.ts',
   'session.attachments': 'tests/server/attachments/library.slow.test.ts',
   'collection.index': 'tests/client/query/queries.test.ts',
   'collection.query': 'tests/client/query/queries.test.ts',

@@ -772,7 +772,6 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       const there = to.sessions.session({ token: session.token() });
       expect(await there.get('bundled/7')).toEqual({ kind: 'absent' });
       expect(await there.get('bundled/8')).toMatchObject({ kind: 'found', value: '8' });
-      // It names its creator's edition, so that merges need not round for it.
       await there.put('bundled/list', '[9007199254740993]');
       await there.merge('bundled/list', '1', 'add-to-list@1');
       expect(await there.get('bundled/list')).toMatchObject({ value: '[9007199254740993,1]' });

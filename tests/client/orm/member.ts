@@ -10,7 +10,7 @@ export function oneMember(): { database(): SqlDatabase; fresh(): SqlDatabase } {
   beforeAll(async () => {
     replica = await openReplica({ id: 'a', listen: 0, group: 'shop', sql: true });
     client = await connect({ endpoints: [`127.0.0.1:${replica.address.port}`] });
-    await client.foundGroup();
+    await client.initGroup();
   });
   afterAll(async () => {
     await client.close();

@@ -51,7 +51,7 @@ async function withoutLeader(meanwhile) {
 beforeAll(async () => {
   await Promise.all(['a', 'b', 'c'].map((id) => start(id)));
   client = await connect({ endpoints: [...servers.values()].map(({ port }) => `127.0.0.1:${port}`) });
-  await client.foundGroup({ timeoutMs: 60_000 });
+  await client.initGroup({ timeoutMs: 60_000 });
 });
 
 afterAll(async () => {

@@ -90,7 +90,7 @@ export async function startCluster(size) {
     if (status !== 0) throw new Error(error);
     return out;
   };
-  await group('found');
+  await group('init');
   return {
     servers,
     group,

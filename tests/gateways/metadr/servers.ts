@@ -20,7 +20,7 @@ export async function startGroup(ids) {
     ids.map((id) => start('server', '--id', id, '--group', 'shop', '--metadr', '0', '--log-level', 'off')),
   );
   const at = replicas.map(({ port }) => `127.0.0.1:${port}`).join();
-  const { out } = await runHere(['group', 'found', '--at', at]);
+  const { out } = await runHere(['group', 'init', '--at', at]);
   const leader = ids.indexOf(/(\w+) leads/.exec(out)[1]);
   return [replicas[leader], ...replicas.filter((_, i) => i !== leader)];
 }

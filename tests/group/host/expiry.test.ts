@@ -88,7 +88,8 @@ test('an expiring key enters the log only after every member has reported versio
     hosts.wait((done) =>
       leader.propose(encodeCommand({ client: 'a', clientTime: 1, answered: 0, action }), 1_000, done),
     );
-  expect(agree()).toMatchObject({ error: { code: 'ERR_GROUP' } });
+  const message = `this write waits until m${(leader.self % 3) + 1} can read it`;
+  expect(agree()).toMatchObject({ error: { code: 'ERR_GROUP', message } });
   expect(leader.requiredVersion).toBe(1);
   hosts.versions.clear();
   expect(agree().ok).toBe(true);

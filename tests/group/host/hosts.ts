@@ -2,6 +2,7 @@ import { crc32 } from 'node:zlib';
 import { BaristaError } from '../../../src/base/errors.js';
 import { fail, unwrap } from '../../../src/base/outcome.js';
 import { seededRandom } from '../../../src/base/random.js';
+import { parseMember } from '../../../src/group/host/address-book.js';
 import { GroupLog } from '../../../src/group/host/group-log.js';
 import { GroupHost } from '../../../src/group/host/host.js';
 import { GROUP_LIMITS } from '../../../src/group/host/limits.js';
@@ -28,7 +29,8 @@ export class Hosts {
     this.clock = { now: () => this.now };
     this.timers = { after: (ms, run) => this.after(ms, run), soon: (run) => this.after(0, run) };
     const members = new Map();
-    for (let number = 1; number <= count; number++) members.set(number, { part: 'voter', name: `${number}` });
+    for (let number = 1; number <= count; number++)
+      members.set(number, { part: 'voter', name: JSON.stringify([`m${number}`, 'host', number]) });
     this.members = new Map();
     for (const number of members.keys()) this.add(number, members);
   }
@@ -82,7 +84,7 @@ export class Hosts {
       this.after(1 + this.random.below(5), () => (isLost() ? lost() : run(this.members.get(to).host)));
     };
     const call = (leader, timeoutMs, ask, done) => {
-      const to = Number(leader.name);
+      const to = parseMember(leader).address.port;
       const lost = () => done(fail(new BaristaError('ERR_CONN', 'lost')));
       // Some answers are lost.
       const answered = (outcome) => reach(to, () => (this.random.below(20) === 0 ? lost() : done(outcome)), lost);

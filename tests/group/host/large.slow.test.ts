@@ -18,7 +18,7 @@ beforeAll(async () => {
   replica = await openReplica({ id: 'a', listen: 0, group: 'g' });
   at = `127.0.0.1:${replica.address.port}`;
   client = await connect({ endpoints: [at] });
-  await client.foundGroup();
+  await client.initGroup();
 });
 
 afterAll(async () => {
@@ -35,14 +35,14 @@ async function inBatches(space, count, partOf) {
 }
 
 test('a session with 128,000 nodes is closed, and watches get their part of that entry', async () => {
-  const session = await replica.group.session({ silenceMs: 600_000 });
+  const session = await replica.group.session({ ttlMs: 600_000 });
   for (const path of ['/few', '/many']) await client.group.tree.create(path);
   await inBatches(session.tree, 128_000, (i) => ({
     kind: 'create',
     path: `/${i < 2_500 ? 'few' : 'many'}/${i}`,
     ephemeral: true,
   }));
-  const watch = client.group.tree.watch('/few', { deep: true });
+  const watch = client.group.tree.watch('/few', { recursive: true });
   const idle = client.group.keys.watch('idle');
   await Promise.all([watch.begun(), idle.begun()]);
   await session.close();
@@ -89,7 +89,7 @@ test('a page of large values ends at its size limit, and a batch that fits no fr
   await expect(local.batch(Array.from({ length: 20 }, part))).rejects.toMatchObject({ code: 'ERR_FRAME_TOO_LARGE' });
   await local.batch(Array.from({ length: 6 }, part));
   expect(await client.group.keys.withCodec(binary).list('large/', { values: true })).toMatchObject({ next: 'large/2' });
-  const numbered = client.group.tree.create(`/${'n'.repeat(4_090)}`, '', { numbered: true });
+  const numbered = client.group.tree.create(`/${'n'.repeat(4_090)}`, '', { sequential: true });
   await expect(numbered).rejects.toMatchObject({ code: 'ERR_INVALID_KEY' });
 });
 

@@ -11,7 +11,7 @@ let client: Client;
 beforeAll(async () => {
   replicas = await Promise.all(['a', 'b', 'c'].map((id) => openReplica({ id, listen: 0, group: 'shop' })));
   client = await connect({ endpoints: replicas.map(({ address }) => `127.0.0.1:${address.port}`) });
-  await client.foundGroup();
+  await client.initGroup();
 });
 
 afterAll(async () => {
@@ -26,9 +26,9 @@ test('a group is initialized when the last of its replicas has started', async (
   const addresses = [first, absent].map(({ address }) => `127.0.0.1:${address.port}`);
   await absent.close();
   const founder = await connect({ endpoints: addresses });
-  const early = await refusal(founder.foundGroup({ timeoutMs: 100 }));
+  const early = await refusal(founder.initGroup({ timeoutMs: 100 }));
   expect(early).toMatchObject({ code: 'ERR_CONN', message: expect.stringContaining(addresses[1]) });
-  const founded = founder.foundGroup();
+  const founded = founder.initGroup();
   const late = await openReplica({ id: 'two', ...options, listen: addresses[1] });
   await founded;
   expect(await late.group.keys.put('k', 'v')).toMatchObject({ version: 1 });
@@ -70,8 +70,8 @@ test('a batch is atomic', async () => {
   const prices = client.group.tree.withCodec(json());
   await prices.batch([
     { kind: 'create', path: '/price' },
-    { kind: 'create', path: '/price/n', value: 1, numbered: true },
-    { kind: 'create', path: '/price/n', value: 2, numbered: true },
+    { kind: 'create', path: '/price/n', value: 1, sequential: true },
+    { kind: 'create', path: '/price/n', value: 2, sequential: true },
   ]);
   expect(await prices.list('/price')).toEqual(['n0000000000', 'n0000000001']);
   const parts = [
@@ -95,7 +95,7 @@ test('exactly one of several clients that compete for a key gets it', async () =
   expect(await keys.get('table/7')).toMatchObject({ value: winners[0], version: 1 });
   expect(await keys.list('table/')).toEqual(['table/7']);
   expect(await keys.list('')).toEqual(['table/7']);
-  const all = keys.watch('', { deep: true, from: 'start' })[Symbol.asyncIterator]();
+  const all = keys.watch('', { recursive: true, from: 'start' })[Symbol.asyncIterator]();
   expect((await all.next()).value).toMatchObject({ path: 'table/7', value: winners[0] });
   await keys.put('till', 'open');
   expect((await all.next()).value).toMatchObject({ path: 'till', value: 'open' });
@@ -111,7 +111,7 @@ test('each member forwards a read to the leader, or serves it locally', async ()
   for (const { group } of replicas) {
     for (const at of ['current', 'leader'])
       expect(await group.keys.get('till', { at })).toMatchObject({ value: 'open' });
-    await expect.poll(() => group.keys.get('till', { at: 'here' })).toMatchObject({ value: 'open' });
+    await expect.poll(() => group.keys.get('till', { read: 'here' })).toMatchObject({ value: 'open' });
   }
   await client.group.keys.delete('till');
 });
@@ -120,7 +120,7 @@ test('a watch delivers existing entries, then each change with its value', async
   const { tree } = client.group;
   await tree.create('/settings');
   await tree.create('/settings/color', 'green');
-  const watch = replicas[1].group.tree.watch('/settings', { deep: true, from: 'start' });
+  const watch = replicas[1].group.tree.watch('/settings', { recursive: true, from: 'start' });
   const events = watch[Symbol.asyncIterator]();
   const next = async () => {
     const { value } = await events.next();
@@ -137,7 +137,7 @@ test('a watch delivers existing entries, then each change with its value', async
   expect(await events.next()).toEqual({ done: true, value: undefined });
 
   await tree.create('/settings/size', 'small');
-  for await (const event of tree.watch('/settings', { deep: true, from: place })) {
+  for await (const event of tree.watch('/settings', { recursive: true, from: place })) {
     expect(event).toMatchObject({ path: '/settings/size', value: 'small' });
     break;
   }
@@ -146,12 +146,12 @@ test('a watch delivers existing entries, then each change with its value', async
 test('the nodes of a session are deleted with it', async () => {
   const { tree } = client.group;
   // A stall or an election that lasts three quarters of this time expires the session.
-  const silenceMs = 5_000;
-  const session = await client.group.session({ silenceMs });
+  const ttlMs = 5_000;
+  const session = await client.group.session({ ttlMs });
   await session.tree.create('/here', 'me', { ephemeral: true });
   expect(await tree.get('/here')).toMatchObject({ session: session.id });
   // It sends heartbeats automatically.
-  await new Promise((resolve) => setTimeout(resolve, silenceMs + 2_000));
+  await new Promise((resolve) => setTimeout(resolve, ttlMs + 2_000));
   expect(await tree.get('/here')).toBeDefined();
   await session.close();
   expect(await tree.get('/here')).toBeUndefined();
@@ -161,7 +161,7 @@ test('the nodes of a session are deleted with it', async () => {
 
 test('a session whose program cannot reach the group says that it was lost', async () => {
   const apart = await connect({ endpoints: client.endpoints.map(({ port }) => `127.0.0.1:${port}`) });
-  const session = await apart.group.session({ silenceMs: 3_000 });
+  const session = await apart.group.session({ ttlMs: 3_000 });
   await session.tree.create('/apart', 'me', { ephemeral: true });
   await apart.close();
   if (!session.signal.aborted) await new Promise((resolve) => session.signal.addEventListener('abort', resolve));
@@ -185,10 +185,10 @@ test('invalid input is rejected immediately, with advice', async () => {
     [() => keys.put('a', 7), 'ERR_INVALID_VALUE', 'expected a string'],
     [() => keys.put('a', 'x'.repeat(2 ** 20 + 1)), 'ERR_INVALID_VALUE', 'bytes'],
     [() => keys.compareAndSet('a', undefined, 'x'), 'ERR_OPTION', 'needs a version'],
-    [() => session({ silenceMs: 5 }), 'ERR_OPTION', 'from 1000 to'],
+    [() => session({ ttlMs: 5 }), 'ERR_OPTION', 'from 1000 to'],
     [async () => tree.watch('/a', { from: 'begin' }), 'ERR_OPTION', '"start"'],
     [() => openReplica({ id: 'x', group: 'shop' }), 'ERR_OPTION', 'requires listen'],
-    [() => client.foundGroup(), 'ERR_GROUP', 'already initialized'],
+    [() => client.initGroup(), 'ERR_GROUP', 'already initialized'],
   ]) {
     const error = await refusal(call());
     expect([error.code, error.message]).toEqual([code, expect.stringContaining(text)]);

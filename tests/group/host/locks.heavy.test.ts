@@ -15,7 +15,7 @@ let group: Group;
 beforeAll(async () => {
   replica = await openReplica({ id: 'a', listen: 0, group: 'shop' });
   const client = await connect({ endpoints: [`127.0.0.1:${replica.address.port}`] });
-  await client.foundGroup();
+  await client.initGroup();
   await client.close();
   ({ group } = replica);
 });
@@ -84,7 +84,7 @@ test('a client may have more waiters than calls, of which only some are queued i
 });
 
 test("a release succeeds although the client's call limit rejects its first attempt", async () => {
-  const lock = new Lock(group, '/locks/overloaded', { silenceMs: 3_600_000 });
+  const lock = new Lock(group, '/locks/overloaded', { ttlMs: 3_600_000 });
   const lease = await lock.acquire();
   const ask = vi.spyOn(LocalRoute.prototype, 'ask');
   onTestFinished(() => ask.mockRestore());
@@ -160,7 +160,7 @@ test('lost responses leave no second entry in the queue', async () => {
 });
 
 test('a call that is cancelled before it learns the name of its entry still removes it', async () => {
-  const lock = new Lock((await remoteClient()).group, '/unnamed', { silenceMs: 3_600_000 });
+  const lock = new Lock((await remoteClient()).group, '/unnamed', { ttlMs: 3_600_000 });
   const cancel = new AbortController();
   intercept(({ request, send, done }) =>
     send((outcome) => (request?.action?.changes?.at(-1).isEphemeral ? cancel.abort() : done(outcome))),
@@ -170,7 +170,7 @@ test('a call that is cancelled before it learns the name of its entry still remo
 });
 
 test('a partitioned holder and waiter both learn of it, and the lock passes on', async () => {
-  const remote = new Lock((await remoteClient()).group, '/locks/partition', { silenceMs: 2_000 });
+  const remote = new Lock((await remoteClient()).group, '/locks/partition', { ttlMs: 2_000 });
   const holder = await remote.acquire();
   const waiter = remote.acquire().catch(({ code }) => code);
   await queued(remote.path, 2);
@@ -191,7 +191,7 @@ test('a session that expired before its response arrived is not returned', async
       request?.action?.kind === 'open' && ++opens === 1 ? setTimeout(done, 2_500, LOST) : done(outcome),
     ),
   );
-  await expect(client.group.session({ silenceMs: 1_000 })).rejects.toMatchObject({ code: 'ERR_SESSION' });
+  await expect(client.group.session({ ttlMs: 1_000 })).rejects.toMatchObject({ code: 'ERR_SESSION' });
 });
 
 test('closing the client fires the signal of its leases', async () => {
@@ -226,7 +226,7 @@ test.each([
   ['the root', () => new Election(group, '/'), 'ERR_INVALID_KEY'],
   ['an unknown option', () => new Lock(group, '/a').acquire({ timeout: 5 }), 'ERR_OPTION'],
   ['a negative timeout', () => new Lock(group, '/a').acquire({ timeoutMs: -1 }), 'ERR_OPTION'],
-  ['a short session timeout', () => new Lock(group, '/a', { silenceMs: 1 }).acquire(), 'ERR_OPTION'],
+  ['a short session timeout', () => new Lock(group, '/a', { ttlMs: 1 }).acquire(), 'ERR_OPTION'],
   ['a signal that has fired', () => new Lock(group, '/a').acquire({ signal: AbortSignal.abort() }), 'ERR_ABORTED'],
   ['no function', () => new Lock(group, '/a').run(), 'ERR_OPTION'],
   ['no value', () => new Election(group, '/a').campaign(), 'ERR_INVALID_VALUE'],

@@ -42,7 +42,7 @@ const status = async (...ids) => JSON.parse((await group(ids, 'status', '--json'
 test('all group commands work after all members have moved', async () => {
   const ids = ['a', 'b', 'c'];
   for (const id of ids) await start(id);
-  await group(ids, 'found');
+  await group(ids, 'init');
   await running.get('a').group.keys.put('k', 'v');
   await stop(...ids);
   for (const id of ids) await start(id);
@@ -54,7 +54,7 @@ test('all group commands work after all members have moved', async () => {
   const addresses = async (id) => (await status(id)).members.map(({ at }) => at);
   for (const id of ids) await expect.poll(() => addresses(id), POLL).toEqual(ids.map(atOf));
 
-  expect((await group(['c'], 'lead', 'b')).status).toBe(0);
+  expect((await group(['c'], 'move-leader', 'b')).status).toBe(0);
   await start('d');
   expect((await group(['c'], 'replace', 'a', '--by', atOf('d'))).status).toBe(0);
   await stop('a', 'b');
@@ -65,9 +65,9 @@ test('the election policy is fixed at initialization, survives a restart, and is
   await start('a', { order: 'vr' });
   await start('b', { order: 'paxos' });
   await start('c');
-  expect((await group(['a', 'b'], 'found')).error).toContain('ERR_GROUP');
+  expect((await group(['a', 'b'], 'init')).error).toContain('ERR_GROUP');
   expect((await status('a')).id).toBeNull();
-  expect((await group(['a'], 'found')).status).toBe(0);
+  expect((await group(['a'], 'init')).status).toBe(0);
   expect((await group(['a'], 'add', atOf('b'))).error).toContain('ERR_GROUP');
   expect((await group(['a'], 'add', atOf('c'))).status).toBe(0);
 

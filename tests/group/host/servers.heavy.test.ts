@@ -30,8 +30,8 @@ afterAll(() => servers.end());
 
 test('a group is initialized once, commits, survives its leader, and replaces a member', async () => {
   expect(await barista('tree', 'create', '/config')).toContain('1 barista: ERR_GROUP');
-  expect(await barista('group', 'found')).toMatch(/^group shop has 3 members; [abc] leads$/);
-  expect(await barista('group', 'found')).toContain('is already initialized');
+  expect(await barista('group', 'init')).toMatch(/^group shop has 3 members; [abc] leads$/);
+  expect(await barista('group', 'init')).toContain('is already initialized');
   expect(await barista('tree', 'create', '/config', 'green')).toBe('');
   expect(await barista('tree', 'set', '/config', 'blue', '--if-version', '7')).toContain('has a different version, 1');
 
@@ -90,9 +90,9 @@ test('a removed member is added again, and its old log is set aside', async () =
 test('leadership is transferred to a reachable member', async () => {
   const { leader, members } = await status();
   const { id } = members.find((member) => member.id !== leader);
-  expect(await barista('group', 'lead', id)).toBe(`${id} leads group shop`);
+  expect(await barista('group', 'move-leader', id)).toBe(`${id} leads group shop`);
   expect((await status()).leader).toBe(id);
-  expect(await barista('group', 'lead', 'nobody')).toContain('replica nobody is not a member of group shop');
+  expect(await barista('group', 'move-leader', 'nobody')).toContain('replica nobody is not a member of group shop');
 });
 
 test('a node is held while a command runs, and no longer', async () => {
@@ -124,7 +124,7 @@ test('a node is held while a command runs, and no longer', async () => {
 test('a leader whose data directory is removed steps down, and says why', async () => {
   const { members } = await status();
   const { id } = members.find((member) => member.id !== 'd');
-  await barista('group', 'lead', id);
+  await barista('group', 'move-leader', id);
   rmSync(join(servers.folder, id), { recursive: true });
   const change = async () => {
     await barista('tree', 'set', '/config', 'red');

@@ -16,7 +16,7 @@ let clients = 0;
 beforeAll(async () => {
   replicas = await Promise.all(['a', 'b', 'c'].map((id) => openReplica({ id, listen: 0, group: 'shop' })));
   client = await connect({ endpoints: replicas.map(({ address }) => `127.0.0.1:${address.port}`) });
-  await client.foundGroup();
+  await client.initGroup();
   connection = new ReplicaConnection({ address: replicas[1].address });
 });
 
@@ -96,16 +96,6 @@ test.each([20, 8])('change %i of a message fails alone, whether the member or th
   });
   expect(await codesOf(calls)).toEqual(times(40, (i) => ({ [at]: 'ERR_INVALID_KEY', 30: 'ERR_NODE' })[i] ?? 'ok'));
   expect((await tree.list('/')).filter((name) => name.startsWith(path.slice(1)))).toHaveLength(38);
-});
-
-test('members without the method get each change separately, in order', async () => {
-  const { keys, sent } = observed((name, forward, done) =>
-    name === 'changeMany' ? refuse(done, 'ERR_UNKNOWN_METHOD') : forward(done),
-  );
-  const first = await Promise.all(times(300, () => keys.put('old', 'v')));
-  sent.length = 0;
-  expectInOrder([...first, ...(await Promise.all(times(50, () => keys.put('old', 'v'))))]);
-  expect(sent).not.toContain('changeMany');
 });
 
 test('without a quorum every change fails with that reason, and the client remains usable', async () => {

@@ -255,7 +255,7 @@ test('calls wait until the group is initialized', async () => {
   // Longer than calls wait where no replica takes part in a group.
   await new Promise((resolve) => setTimeout(resolve, 1_000));
   isFounded = true;
-  await other.foundGroup();
+  await other.initGroup();
   await Promise.all(waiting);
 });
 

@@ -143,7 +143,7 @@ beforeAll(async () => {
   replica = await openReplica({ id: 'a', listen: 0, group: 'g', sql: true });
   const endpoints = [`127.0.0.1:${replica.address.port}`];
   clients = await Promise.all([1, 2, 3, 4, 5].map(() => connect({ endpoints })));
-  await clients[0].foundGroup();
+  await clients[0].initGroup();
 });
 
 afterAll(async () => {

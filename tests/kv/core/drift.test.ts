@@ -3,7 +3,7 @@ import { originOf, type ReplicaId } from '../../../src/base/ids.js';
 import type { DeferredPull, Integrated } from '../../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { get, type KvReplica, LIMITS, log, put, replicaOf, serve, TERMS } from './replicas.js';
-import { DAY, HOUR, increment, lasting, MINUTE, Site, Sites, YEAR } from './sites.js';
+import { DAY, HOUR, increment, MINUTE, Sites } from './sites.js';
 
 const HYBRID = { ...TERMS, clock: 'hybrid' } as const;
 const MAX_DRIFT_MS = 1_000;
@@ -206,70 +206,6 @@ describe('by default', () => {
       expect([push(61_000), push(40_000), push(40_000)]).toEqual(['refused', 'accepted', 'refused']);
       sites.now += MINUTE;
       expect([push(70_000), push(20_000)]).toEqual(['accepted', 'refused']);
-    });
-  });
-
-  describe('while a member runs an earlier edition', () => {
-    function mixed() {
-      const sites = Sites.today();
-      const [office, fast] = sites.cluster('office', 'fast');
-      const old = new Site(sites, 'old');
-      const serve = (request, now) => ({ ...old.replica.serve(request, now), report: null, edition: 4 });
-      office.pull({ now: old.now, replica: { id: old.replica.id, serve } } as Site);
-      return { sites, office, fast, old };
-    }
-
-    test('the limit is a minute, also after a restart, until that member is upgraded', () => {
-      const { office, fast, old } = mixed();
-      fast.boot(2 * MINUTE);
-      fast.write('sold', increment(1));
-      office.restart();
-      const serve = (request, now) => ({ ...fast.replica.serve(request, now + fast.skewMs), report: null });
-      expect(office.pull({ now: office.now, replica: { id: fast.replica.id, serve } } as Site).kind).toBe('deferred');
-      office.pull(old);
-      expect([office.pull(fast).kind, office.get('sold')]).toEqual(['integrated', '1']);
-    });
-
-    test('the limit holds from its first pull on, in both directions', () => {
-      const sites = Sites.today();
-      const [a, b] = ['a', 'b'].map((id) => new Site(sites, id));
-      const old = new Site(sites, 'old', undefined, HOUR);
-      old.write('sold', increment(1));
-      const serve = (request, now) => ({ ...old.replica.serve(request, now + HOUR), report: null, edition: 4 });
-      expect(a.pull({ now: a.now, replica: { id: old.replica.id, serve } } as Site).kind).toBe('deferred');
-      b.replica.serve({ ...old.replica.nextPull(b.replica.id, LIMITS), edition: 4 }, b.now);
-      expect([a.leadHours, b.leadHours]).toEqual([0, 0]);
-    });
-
-    test('no write gets a date', () => {
-      const { office, old } = mixed();
-      office.boot(-YEAR);
-      const dateOfNext = (key: string) => {
-        office.write(key, lasting('tea', HOUR));
-        return office.storage.history(key)[0].date;
-      };
-      expect(dateOfNext('before')).toBeUndefined();
-      office.pull(old);
-      expect(dateOfNext('after')).toBeDefined();
-    });
-
-    test('no write gets a date after a restart that precedes the membership of that replica', () => {
-      const sites = Sites.today();
-      const [office] = sites.cluster('office');
-      const old = new Site(sites, 'old');
-      old.boot(2 * MINUTE);
-      old.write('sold', increment(1));
-      const serve = (request, now) => ({ ...old.replica.serve(request, now + old.skewMs), report: null, edition: 4 });
-      expect(office.pull({ now: office.now, replica: { id: old.replica.id, serve } } as Site).kind).toBe('deferred');
-      office.write('sold', increment(1));
-      office.boot(-YEAR);
-      const dateOfNext = (key: string) => {
-        office.write(key, lasting('tea', HOUR));
-        return office.storage.history(key)[0].date;
-      };
-      expect(dateOfNext('alone')).toBeDefined();
-      office.replica.meet(old.replica.origin);
-      expect(dateOfNext('together')).toBeUndefined();
     });
   });
 });

@@ -1,12 +1,12 @@
 import { dropWrites, freshOrigin, restamped } from '../../../src/kv/core/forks/moves.js';
-import { WriteLog } from '../../../src/kv/core/log/write-log.js';
 import { type AcceptStamp, withOperation } from '../../../src/kv/core/model/write.js';
+import { logOver } from './replicas.js';
 import { MINUTE, type Site } from './sites.js';
 
 /* The two repairs of release 0.3.0, applied to the storage of a site whose clock is ahead. Both set that clock right. */
 
 const TICKS_PER_MS = 2_048;
-const NO_CLOCKS = { known: 0, swept: 0, accept: null, undated: [] };
+const NO_CLOCKS = { known: 0, swept: 0, accept: null };
 
 /**
  * Moves the writes with stamps beyond the true time back by the error of the clock, and publishes a correction.
@@ -15,7 +15,7 @@ const NO_CLOCKS = { known: 0, swept: 0, accept: null, undated: [] };
 export function restamp(site: Site, grownMs = 0): void {
   const { storage, replica, skewMs } = site;
   const { origin, rules } = replica;
-  const log = new WriteLog(storage, rules);
+  const log = logOver(rules, storage);
   const [by, upTo] = [skewMs * TICKS_PER_MS, replica.reading(site.now)];
   const [at, starts, claimed] = [upTo - by, log.timelines.startsOf(origin), log.seen.get(origin)];
   const after = starts.find(({ first }) => first > at)?.after ?? at;

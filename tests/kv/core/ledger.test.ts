@@ -1,12 +1,11 @@
 import { expect, test } from 'vitest';
-import { WriteLog } from '../../../src/kv/core/log/write-log.js';
 import { stampOrder } from '../../../src/kv/core/model/write.js';
-import { kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
-import { MemoryStorage } from '../../../src/kv/storage/memory.js';
+import { kvMachine } from '../../../src/kv/machine/kv.js';
+import { logOver } from './replicas.js';
 
 test('two lost values that end with the same write are both listed, each once', () => {
   const rules = { machine: kvMachine, order: stampOrder('higher'), retryWindow: 0 };
-  const { ledger } = new WriteLog(new MemoryStorage(kvOperationCodec), rules);
+  const { ledger } = logOver(rules);
   const totalOf = (origin, acceptTime, text) => {
     const operation = kvMachine.total(new TextEncoder().encode(text), null);
     return { origin, acceptTime, client: origin, clientTime: 1, key: 'k', operation };

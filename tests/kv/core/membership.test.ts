@@ -106,13 +106,15 @@ describe('a member that is retired', () => {
     expect(get(a.replica, 'mine')).toBe('v');
   });
 
-  test('is ignored if it runs an earlier edition, which would resubmit its writes', () => {
+  test.each([
+    [2, 'absent'],
+    [3, 'v'],
+  ])('has its bundle of edition %i refused only if it may have resubmitted the writes', (edition, shown) => {
     a.replica.retire(c.replica.id);
     c.replica.accept(put('y', 1, 'mine', 'v'), NOW);
     const request = a.replica.nextPull(c.replica.id, LIMITS);
-    const batch = { ...serve(c.replica, request, NOW), edition: 2 };
-    expect(a.replica.integrate(c.replica.id, request, batch, NOW)).toMatchObject({ code: 'ERR_BEHIND' });
-    expect(get(a.replica, 'mine')).toBe('absent');
+    a.replica.integrate(c.replica.id, request, { ...serve(c.replica, request, NOW), edition }, NOW, null);
+    expect(get(a.replica, 'mine')).toBe(shown);
   });
 
   test('cannot be the replica that is asked, or an unknown one', () => {

@@ -12,11 +12,9 @@ import {
   get,
   introduce,
   type KvReplica,
-  LIMITS,
   openOver,
   pull,
   put,
-  serve,
   settle,
   sizes,
   store,
@@ -163,55 +161,5 @@ describe('a replica without the procedure', () => {
     settle([a, b, c]);
     expect(Math.min(b.status.base, c.status.base)).toBeGreaterThanOrEqual(a.status.base);
     for (const replica of [b, c]) expect(store(replica)).toEqual(store(a));
-  });
-});
-
-describe('beside a replica of edition 1', () => {
-  const ORDER = '{"id":9007199254740993}';
-  const patched = (client: string, clientTime: number) =>
-    merge([client, clientTime], 'order', 'json-merge-patch@1', '{"paid":true}');
-
-  /** `to` pulls from `from`. A `released` replica reports neither its own edition nor those of others. */
-  function exchangeWith(to: KvReplica, from: KvReplica, released: readonly KvReplica[]): void {
-    const { edition: _, ...silent } = to.nextPull(from.id, { ...LIMITS, report: true });
-    const request = released.includes(to) ? silent : { ...silent, edition: 2 };
-    const served = serve(from, request);
-    if (!released.includes(from)) return void to.integrate(from.id, request, served, 0);
-    const { edition: __, report, ...batch } = served;
-    const attestations = report?.attestations.map(({ edition: ___, ...rest }) => rest) ?? [];
-    to.integrate(from.id, request, { ...batch, report: { retired: [], attestations } }, 0);
-  }
-
-  function outcomeAt(replica: KvReplica, client: string): string {
-    replica.accept(put(client, 1, 'order', ORDER), 0);
-    replica.accept(patched(client, 2), 0);
-    return get(replica, 'order');
-  }
-
-  const ROUNDED = '{"id":9007199254740992,"paid":true}';
-  const EXACT = '{"id":9007199254740993,"paid":true}';
-
-  test.each(['asks', 'is asked'])(
-    'a merge rounds as in edition 1 from when that replica %s until it is upgraded',
-    (how) => {
-      const [a, old] = clusterOf(['a', 'old']) as [KvReplica, KvReplica];
-      expect(outcomeAt(a, 'w')).toBe(EXACT);
-      if (how === 'asks') exchangeWith(old, a, [old]);
-      else exchangeWith(a, old, [old]);
-      expect(outcomeAt(a, 'x')).toBe(ROUNDED);
-      exchangeWith(a, old, []);
-      expect(outcomeAt(a, 'y')).toBe(EXACT);
-      exchangeWith(old, a, []);
-      expect(get(old, 'order')).toBe(EXACT);
-    },
-  );
-
-  test('a merge rounds even if only a neighbour knows of that replica, until it is retired', () => {
-    const [a, b, old] = clusterOf(['a', 'b', 'old']) as [KvReplica, KvReplica, KvReplica];
-    exchangeWith(b, old, [old]);
-    exchangeWith(a, b, [old]);
-    expect(outcomeAt(a, 'x')).toBe(ROUNDED);
-    a.retire(old.id);
-    expect(outcomeAt(a, 'y')).toBe(EXACT);
   });
 });

@@ -1,5 +1,7 @@
 import { type ClientId, incarnationOf, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import type { Refused } from '../../../src/base/outcome.js';
+import { upgradedState } from '../../../src/kv/core/editions/upgraded-state.js';
+import { WriteLog } from '../../../src/kv/core/log/write-log.js';
 import type { Conflict, ConflictsFrom } from '../../../src/kv/core/messages/conflict.js';
 import type {
   ClusterTerms,
@@ -233,4 +235,9 @@ export function conflictsOf(replica: KvReplica): Conflict<KvOperation>[] {
     if (!reply.more) return all;
     from = { kind: 'cursor', cursor: reply.cursor };
   }
+}
+
+/** The log of a storage, without a replica around it. */
+export function logOver(rules, storage = new MemoryStorage<KvOperation>(kvOperationCodec)) {
+  return new WriteLog(storage, upgradedState(originOf('log' as ReplicaId, 1), storage).state, rules);
 }

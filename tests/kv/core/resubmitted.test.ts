@@ -1,11 +1,10 @@
 import { expect, test } from 'vitest';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { foldHistory } from '../../../src/kv/core/keys/key-history.js';
-import { WriteLog } from '../../../src/kv/core/log/write-log.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { stampOrder } from '../../../src/kv/core/model/write.js';
-import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
-import { MemoryStorage } from '../../../src/kv/storage/memory.js';
+import { kvMachine } from '../../../src/kv/machine/kv.js';
+import { logOver } from './replicas.js';
 
 /* Earlier editions resubmitted writes under new stamps. Their logs may still hold such writes. */
 
@@ -23,7 +22,7 @@ test('the result of operations is not pruned, since copies of the write it is na
     [copy, later, total],
     [later, total, copy],
   ]) {
-    const log = new WriteLog(new MemoryStorage<KvOperation>(kvOperationCodec), rules);
+    const log = logOver(rules);
     for (const write of order) {
       log.insertAllReceived([write]);
       log.claim(new VersionVector([[write.origin, write.acceptTime]]));

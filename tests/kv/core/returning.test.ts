@@ -1,11 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { compactLog } from '../../../src/kv/core/compaction/compact.js';
-import { WriteLog } from '../../../src/kv/core/log/write-log.js';
 import type { AcceptStamp } from '../../../src/kv/core/model/write.js';
 import { stampOrder } from '../../../src/kv/core/model/write.js';
-import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
-import { MemoryStorage } from '../../../src/kv/storage/memory.js';
+import { kvMachine } from '../../../src/kv/machine/kv.js';
 import {
   copyOf,
   exchange,
@@ -17,6 +15,7 @@ import {
   type KvReplica,
   LIMITS,
   log,
+  logOver,
   meetUp,
   openOver,
   pull,
@@ -237,7 +236,7 @@ describe("a retired replica's writes, partly delivered by an interrupted transfe
 test('compacted state never depends on unclaimed writes', () => {
   const retryWindow = 100;
   const rules = { machine: kvMachine, order: stampOrder('higher'), retryWindow };
-  const log = new WriteLog(new MemoryStorage<KvOperation>(kvOperationCodec), rules);
+  const log = logOver(rules);
   const write = { client: 'x' as ClientId, clientTime: 1, key: 'k', operation: INCREMENT.operation };
   const [member, stranger] = ['a', 'b'].map((id) => originOf(id as ReplicaId, 1)) as [Origin, Origin];
   const unclaimed = { ...write, origin: stranger, acceptTime: 50, resubmitted: true } as const;

@@ -58,7 +58,7 @@ test('a client that connected while the clock was fast can write after it was se
   expect(world.answer((done) => till.line.write(request, 1_000, done))).toMatchObject({ value: { kind: 'accepted' } });
 });
 
-test('a till in the wrong time zone is named at itself and at its peer, and `repair-clock` changes nothing', () => {
+test('a till in the wrong time zone is named at itself and at its peer', () => {
   const { world, office, others, notices } = star('till', 'other');
   const [till, other] = others;
   till.host.skewMs = -HOUR;
@@ -66,10 +66,6 @@ test('a till in the wrong time zone is named at itself and at its peer, and `rep
   expect(notices(till)).toEqual([expect.stringMatching(/^the clock of replica till \(this machine\) is 60 min slow/)]);
   expect(notices(office)).toEqual([expect.stringMatching(/^the clock of replica till is 60 min slow/)]);
   expect(notices(other)).toEqual([]);
-  expect(world.answer((done) => till.line.repairClock(1_000, done))).toEqual({
-    ok: true,
-    value: { errorMs: 0, isSkipped: false },
-  });
   world.put(till, 'k');
   till.host.skewMs = 0;
   world.sleep(10_000);

@@ -288,8 +288,8 @@ describe('an exact merge', () => {
     expect(accepted(merge('keep-both@1', '9'))).toEqual(merge('keep-both@1', '9'));
   });
 
-  test('rounds if it must match a member that rounds', () => {
-    const patch = accepted(merge('json-merge-patch@1', '{"a":1e400}'), true);
+  test('rounds if it is unmarked, as one that release 0.1.0 has stored', () => {
+    const patch = merge('json-merge-patch@1', '{"a":1e400}');
     expect(run('{"id":9007199254740993}', patch)).toBe('{"id":9007199254740992,"a":null}');
   });
 });

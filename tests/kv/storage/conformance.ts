@@ -445,9 +445,6 @@ export function runStorageConformance(
         retired: [B],
         clock: 9,
         delivered: 2,
-        current: [C],
-        resume: { received: new VersionVector([[B, 0]]), target: vector },
-        store: { time: 7, after: 'é' },
         compaction: {
           retention: { horizon: { ms: null, setAt: 1 }, uptime: 8, recent: [{ until: 3, time: 2 }], waiting: [] },
           tombstones: 2,
@@ -463,24 +460,20 @@ export function runStorageConformance(
       storage.saveState(first);
       vector.raise(A, 6);
       const kept = new VersionVector([[A, 5]]);
-      const resume = { received: new VersionVector([[B, 0]]), target: kept };
       await settled();
-      expect(storage.loadState()).toEqual({ ...first, baseVector: kept, resume });
+      expect(storage.loadState()).toEqual({ ...first, baseVector: kept });
       const second = {
         baseTime: 0,
         baseVector: new VersionVector(),
         formerStamps: new VersionVector(),
         retired: [],
         clock: 0,
-        resume: null,
-        store: null,
+        delivered: 0,
+        compaction: { tombstones: 0 },
       };
       storage.saveState(second);
       await settled();
       expect(storage.loadState()).toEqual(second);
-      storage.saveState({ ...second, store: { time: 1, after: null } });
-      await settled();
-      expect(storage.loadState()).toEqual({ ...second, store: { time: 1, after: null } });
     });
 
     test('after a flush nothing is left to flush', async () => {

@@ -116,16 +116,14 @@ function randomChange(random: Random, now: Storage, clock: number): (storage: St
   if (dice < 7) return (storage) => storage.saveSeen(origin, clock);
   if (dice < 8) {
     const vector = new VersionVector([[origin, clock]]);
-    const resume = random.below(2) === 0 ? null : { received: new VersionVector(), target: vector };
-    const store = random.below(2) === 0 ? null : { time: clock, after: random.below(2) === 0 ? null : key };
     const state = {
       baseTime: clock,
       baseVector: vector,
       formerStamps: new VersionVector(),
       retired: [origin],
       clock,
-      resume,
-      store,
+      delivered: random.below(2) * clock,
+      compaction: { firstSync: random.below(2) === 0 ? null : { synced: [key] } },
     };
     return (storage) => storage.saveState(state);
   }
@@ -176,8 +174,17 @@ function dump(storage: Storage): string {
   );
   const expiring = drain(storage.expiring(Number.POSITIVE_INFINITY)).map(name);
   const state = storage.loadState();
-  const vectors = [state?.baseVector, state?.resume?.target].map((vector) => vector?.toString());
-  return JSON.stringify({ size, keyCount, seen: storage.loadSeen().toString(), keys, runs, expiring, vectors, state });
+  const vectors = [state?.baseVector].map((vector) => vector?.toString());
+  return JSON.stringify({
+    size,
+    keyCount,
+    seen: storage.loadSeen().toString(),
+    keys,
+    runs,
+    expiring,
+    vectors,
+    state: Object.entries(state ?? {}).sort(),
+  });
 }
 
 function drain<T>(items: Iterator<T>): T[] {

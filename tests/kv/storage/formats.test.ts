@@ -31,15 +31,14 @@ const write = fc.record({
   operation,
 });
 const vector = fc.array(fc.tuple(origin, time)).map((entries) => new VersionVector(entries));
-const earlierState: fc.Arbitrary<ReplicaState> = fc.record({
+const plainFields = {
   baseTime: time,
   baseVector: vector,
   formerStamps: vector,
   retired: fc.array(origin),
   clock: time,
-  resume: fc.option(fc.record({ received: vector, target: vector })),
-  store: fc.option(fc.record({ time, after: fc.option(text) })),
-});
+  delivered: time,
+};
 const marks = fc.array(fc.record({ until: time, time }));
 const compaction: fc.Arbitrary<CompactionState> = fc.record({
   retention: fc.record({
@@ -57,11 +56,7 @@ const compaction: fc.Arbitrary<CompactionState> = fc.record({
   starts: fc.record({ of: origin, gaps: fc.array(fc.tuple(time, time)) }),
   isMixed: fc.boolean(),
 });
-const additions = fc.record({ delivered: fc.nat(), current: fc.array(origin), compaction });
-const state = fc.oneof(
-  earlierState,
-  fc.tuple(earlierState, additions).map(([earlier, added]) => ({ ...earlier, ...added })),
-);
+const state: fc.Arbitrary<ReplicaState> = fc.record({ ...plainFields, compaction });
 const base = fc.oneof(
   write,
   fc.tuple(write, time).map(([one, date]) => ({ ...one, date })),
@@ -165,8 +160,8 @@ describe('the disk format', () => {
   test('a state whose compaction part is damaged is refused', async () => {
     const format = new RecordFormat(kvOperationCodec, dictionary);
     await fc.assert(
-      fc.property(earlierState, additions, (earlier, added) => {
-        const bytes = format.encodeState({ ...earlier, ...added });
+      fc.property(state, (kept) => {
+        const bytes = format.encodeState(kept);
         expect(() => format.decodeState(bytes.with(-1, 0x20))).toThrow();
       }),
     );

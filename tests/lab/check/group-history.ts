@@ -35,7 +35,7 @@ export function playGroupHistory(seed, { steps = 40, clients = 3, keys = 2, hasT
     if (kind === 'remove') return { kind, path, ...version };
     if (kind !== 'create') return { kind, path, value, ...version };
     const ephemeral = random.below(4) === 0 ? { ephemeral: true } : {};
-    const numbered = random.below(4) === 0 ? { numbered: true } : {};
+    const numbered = random.below(4) === 0 ? { sequential: true } : {};
     return { kind, path, value, ...ephemeral, ...numbered };
   };
 

@@ -199,7 +199,6 @@ import DigestRequest = ttypes.DigestRequest
 import StoredKey = ttypes.StoredKey
 import RangeDigest = ttypes.RangeDigest
 import DigestReply = ttypes.DigestReply
-import ClockRepair = ttypes.ClockRepair
 import CreateNode = ttypes.CreateNode
 import WriteNode = ttypes.WriteNode
 import ExpiringKey = ttypes.ExpiringKey
@@ -305,16 +304,6 @@ declare class Client {
      * Retires a replica's current incarnation.
      */
     retire(request: RetireRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
-
-    /**
-     * Changes nothing from edition 5 on. The notices of `status` name the clocks that are wrong.
-     */
-    repairClock(request: EmptyMessage): Promise<ClockRepair>;
-
-    /**
-     * Changes nothing from edition 5 on. The notices of `status` name the clocks that are wrong.
-     */
-    repairClock(request: EmptyMessage, callback?: (error: ttypes.Failure, response: ClockRepair)=>void): void;
 
     /**
      * ERR_BEHIND while the replica installs a snapshot; ERR_PROCEDURE if a value needs a merge procedure that it does not
@@ -442,7 +431,6 @@ declare class Processor {
     process_store(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_log(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_retire(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
-    process_repairClock(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_digest(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_exportBatch(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_beginImport(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;

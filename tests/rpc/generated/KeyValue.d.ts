@@ -199,7 +199,6 @@ import DigestRequest = ttypes.DigestRequest
 import StoredKey = ttypes.StoredKey
 import RangeDigest = ttypes.RangeDigest
 import DigestReply = ttypes.DigestReply
-import ClockRepair = ttypes.ClockRepair
 import CreateNode = ttypes.CreateNode
 import WriteNode = ttypes.WriteNode
 import ExpiringKey = ttypes.ExpiringKey
@@ -359,12 +358,12 @@ declare class Client {
     history(request: HistoryRequest, callback?: (error: ttypes.Failure, response: HistoryReply)=>void): void;
 
     /**
-     * ERR_BEHIND while the replica installs a snapshot. Editions 1 and 2 return ERR_FOLDED for an old cursor.
+     * ERR_BEHIND while the replica installs a snapshot.
      */
     conflicts(request: ConflictsRequest): Promise<ConflictsReply>;
 
     /**
-     * ERR_BEHIND while the replica installs a snapshot. Editions 1 and 2 return ERR_FOLDED for an old cursor.
+     * ERR_BEHIND while the replica installs a snapshot.
      */
     conflicts(request: ConflictsRequest, callback?: (error: ttypes.Failure, response: ConflictsReply)=>void): void;
 

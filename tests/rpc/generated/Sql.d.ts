@@ -199,7 +199,6 @@ import DigestRequest = ttypes.DigestRequest
 import StoredKey = ttypes.StoredKey
 import RangeDigest = ttypes.RangeDigest
 import DigestReply = ttypes.DigestReply
-import ClockRepair = ttypes.ClockRepair
 import CreateNode = ttypes.CreateNode
 import WriteNode = ttypes.WriteNode
 import ExpiringKey = ttypes.ExpiringKey

@@ -1,12 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { pickOf, seededRandom } from '../../../src/base/random.js';
 import { compactLog } from '../../../src/kv/core/compaction/compact.js';
-import { WriteLog } from '../../../src/kv/core/log/write-log.js';
 import { CORE_LIMITS } from '../../../src/kv/core/model/limits.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { dateOf, stampOrder } from '../../../src/kv/core/model/write.js';
-import { kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
-import { MemoryStorage } from '../../../src/kv/storage/memory.js';
+import { kvMachine } from '../../../src/kv/machine/kv.js';
+import { logOver } from '../../kv/core/replicas.js';
 import { searchLength } from '../../support/length.js';
 
 /* Dates need not rise with stamps. Compaction must still give the value of a replay of all writes in stamp order. */
@@ -75,7 +74,7 @@ function nameOf({ origin, acceptTime, date, operation }) {
 function play(seed, { isLate, drops }) {
   const random = seededRandom(seed);
   const rules = { machine: kvMachine, order, retryWindow: 3, mayJump: true, limits: CORE_LIMITS };
-  const log = new WriteLog(new MemoryStorage(kvOperationCodec), rules);
+  const log = logOver(rules);
   const writes = drawWrites(random);
   const [coming, arrived, steps] = [isLate ? shuffled(writes, random) : writes, [], []];
   let droppedUpTo = 0;

@@ -22,7 +22,6 @@ import { DurableStorage } from '../../../src/kv/storage/durable.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { FaultyDirectory, PowerLoss } from '../../../src/lab/sim/disk/faulty-directory.js';
 import { MemoryTable } from '../../../src/lab/sim/disk/memory-table.js';
-import { asSent } from '../../../src/rpc/kv/packed-knowledge.js';
 
 /** A merge procedure that replicas come to have at different times. */
 export const LATE_PROCEDURE = 'late@1';
@@ -102,10 +101,6 @@ export interface NodeParts {
   readonly random: Random;
   /** True if it drops every permanently overwritten value, even small ones. */
   readonly letsGo: boolean;
-  /**
-   * True if it is of an earlier version: it drops no values, and neither sends nor reads what writes have overwritten.
-   */
-  readonly isEarlier: boolean;
   /** Whom it is linked with as it starts, by id. */
   readonly peers: readonly string[];
   /** Called with each stamp that it issued, once that is durable. */
@@ -155,10 +150,6 @@ export class Node {
   /** The id that it was started under. */
   get givenId(): ReplicaId {
     return this.#parts.id;
-  }
-
-  get isEarlier(): boolean {
-    return this.#parts.isEarlier;
   }
 
   get replica(): Replica<KvOperation, Uint8Array> {
@@ -303,7 +294,7 @@ export class Node {
       limits: {
         aloneWritesMax: 0,
         watchOtherWrites: 0,
-        keptBytesMax: this.isEarlier ? Number.POSITIVE_INFINITY : letsGo ? -1 : 256,
+        keptBytesMax: letsGo ? -1 : 256,
       },
     });
   }
@@ -323,34 +314,4 @@ export class Node {
     for (const write of this.#stamped.splice(0)) this.#parts.onStamped(write);
     return true;
   }
-}
-
-/* How messages look to and from a replica of an earlier version, which does not know PackedWrites.known. */
-
-/** What the request of one says. */
-export function askedByEarlier({ edition: _, ...request }: PullRequest): PullRequest {
-  return request;
-}
-
-/** What is left of a batch where one of the two is such a replica; `isFrom`: the one that answers. */
-export function heardByEarlier(batch: PullBatch<KvOperation>, isFrom: boolean): PullBatch<KvOperation> {
-  const { edition: _, ...rest } = batch;
-  const { report } = batch;
-  const writes = batch.writes.map(withoutKnowledge);
-  const attestations = report?.attestations.map(({ edition: __, ...attested }) => attested);
-  const heard = report === null || attestations === undefined ? null : { ...report, attestations };
-  return { ...(isFrom ? rest : batch), writes, report: heard };
-}
-
-function withoutKnowledge(write: Write<KvOperation>): Write<KvOperation> {
-  const {
-    after: _after,
-    madeAt: _madeAt,
-    overruled: _overruled,
-    over: _over,
-    overToo: _overToo,
-    valueDropped: _replaced,
-    ...rest
-  } = asSent(write);
-  return rest;
 }

@@ -68,15 +68,6 @@ for (const clock of ['logical', 'hybrid'] as const) {
 }
 
 for (const clock of ['logical', 'hybrid'] as const) {
-  test(`no write is lost with replicas of an earlier edition, with ${clock} clocks`, { timeout: 600_000 }, () => {
-    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS / 16; seed++) {
-      const wrong = tryMembership(seed, clock, { mixed: true });
-      if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
-    }
-  });
-}
-
-for (const clock of ['logical', 'hybrid'] as const) {
   test(`no history waits forever for an absent member, with ${clock} clocks`, { timeout: 600_000 }, () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS / 10; seed++) {
       const wrong = tryMembership(seed, clock, { away: true });

@@ -20,7 +20,7 @@ import { acceptTimeSpan } from '../../../src/kv/core/time/clock.js';
 import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
 import { answerOf, Bundles } from './membership-bundles.js';
 import { Judge, type KeyUse, nameOf, stateOf, useOf } from './membership-judge.js';
-import { askedByEarlier, Disk, heardByEarlier, LATE_PROCEDURE, Node } from './membership-node.js';
+import { Disk, LATE_PROCEDURE, Node } from './membership-node.js';
 import type { Watchers } from './membership-watchers.js';
 
 const HEAL_ROUNDS = 60;
@@ -81,8 +81,6 @@ export interface HistoryOptions {
   readonly mistakes?: boolean;
   /** Replicas lose their data, and continue from a backup that any of them made. */
   readonly backups?: boolean;
-  /** True: some replicas are of an earlier edition, which does not know dropped values. */
-  readonly mixed?: boolean;
   /** True: near the end one replica stays offline for long, and the others must make progress without it. */
   readonly away?: boolean;
 }
@@ -114,7 +112,6 @@ class History {
   readonly #batches: boolean;
   readonly #across: boolean;
   readonly #mistakes: boolean;
-  readonly #mixed: boolean;
   readonly #away: boolean;
   /** The available backups; null if there are none. */
   readonly #backups: Bundles | null;
@@ -130,7 +127,6 @@ class History {
   constructor(seed: number, clock: 'logical' | 'hybrid', options: HistoryOptions) {
     const { exchange = 'pulls', watchers = null, operations = false, batches = false, across = false } = options;
     this.#mistakes = options.mistakes === true;
-    this.#mixed = options.mixed === true;
     this.#away = options.away === true;
     this.#mistaking = seededRandom(seed ^ 0x1d5);
     this.#backups = options.backups === true ? new Bundles(this.#mistaking) : null;
@@ -219,9 +215,7 @@ class History {
       random: this.#random,
       onStamped: (write) => this.#judge.stamped(write),
       letsGo: this.#letting.below(3) > 0,
-      // At startup all learn of the first replica, which is of an earlier version.
-      isEarlier: this.#mixed && (this.#nodes.length === 0 || this.#letting.below(2) === 0),
-      peers: this.#mixed && this.#nodes.length > 0 ? ['n0'] : [],
+      peers: [],
     });
     if (this.#merging.below(2) === 0) node.learn();
     this.#nodes.push(node);
@@ -406,12 +400,10 @@ class History {
     const { request } = sent;
     if (sent.batch === null) {
       if (way === null) this.#heedSuccessor(peer, node, request);
-      const asked = node.isEarlier ? askedByEarlier(request) : request;
-      const batch = way === null ? peer.replica.serve(asked, this.#now) : answerOf(way, request);
+      const batch = way === null ? peer.replica.serve(request, this.#now) : answerOf(way, request);
       if (way === null && !this.#keeps(peer)) return;
       if ('kind' in batch) return this.#failed(node, peer, batch);
-      const isPlain = node.isEarlier || peer.isEarlier;
-      node.pulls.set(peer, { ...sent, batch: isPlain ? heardByEarlier(batch, peer.isEarlier) : batch });
+      node.pulls.set(peer, { ...sent, batch });
       return;
     }
     const outcome = node.replica.integrate(peer.id, request, sent.batch, this.#now);

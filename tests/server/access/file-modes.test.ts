@@ -24,7 +24,7 @@ test('data, backups and exports are for their owner only, also in a directory th
   const { at, end } = await start();
   {
     await using client = await connect({ endpoints: [at] });
-    await client.foundGroup();
+    await client.initGroup();
     await client.session().put('k', 'secret');
     await client.group.keys.put('k', 'secret');
     await client.group.sql('shop').exec("create table t(x); insert into t values ('secret')");

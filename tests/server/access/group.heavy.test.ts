@@ -53,11 +53,11 @@ test('a grant on a subtree covers its nodes and locks, and no sibling', async ()
   expect(await codeOf(lock.acquire())).toBe(DENIED);
   await admin.group.tree.put('/a', '');
   await (await lock.acquire()).release();
-  await group.tree.create('/a/app/job-', '', { numbered: true });
+  await group.tree.create('/a/app/job-', '', { sequential: true });
   expect(await group.tree.list('/a/app')).toContain('job-0000000000');
   const calls = [
     group.tree.put('/a/apple', ''),
-    group.tree.create('/a/app', '', { numbered: true }),
+    group.tree.create('/a/app', '', { sequential: true }),
     group.tree.list('/a'),
     group.keys.put('/a/app/key', ''),
   ];

@@ -96,7 +96,6 @@ const ROWS = {
   throttle: { admits: ADMINS },
   stabilize: { admits: ADMINS, with: (name) => ({ accept: name === 'accept' }) },
   retire: { admits: ADMINS },
-  repairClock: { admits: ADMINS },
   store: { admits: 'admin', with: () => ({ after: null, entriesMax: 100 }) },
   log: { admits: 'admin', with: () => ({ after: null, writesMax: 100 }) },
   digest: { admits: 'admin' },

@@ -13,7 +13,7 @@ test('permission records stay hidden and intact when their directory is opened w
   const plain = await openReplica({ id: 'hub', cluster: 'shop', dataDir, listen: 0, group: 'g' });
   onTestFinished(() => plain.close());
   await using client = await connect({ endpoints: [addressOf(plain)] });
-  await client.foundGroup();
+  await client.initGroup();
   for (const caller of [plain, client]) {
     const session = caller.session();
     await session.put('\u0000mine', 'x');

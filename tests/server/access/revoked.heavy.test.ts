@@ -37,7 +37,7 @@ async function revoke(shop, id, at) {
   for (const replica of at) await shop.bring(replica, record);
 }
 
-const here = async (replica, key) => (await replica.group.keys.get(key, { at: 'here' }))?.value;
+const here = async (replica, key) => (await replica.group.keys.get(key, { read: 'here' }))?.value;
 
 async function listenAt(port, onConnection) {
   const server = createServer(onConnection).listen(port, '127.0.0.1');

@@ -84,7 +84,7 @@ export class Shop {
     const record = this.record('user', 'admin', { grants: { read: [''], write: [''], admin: [''] } });
     for (const member of members) await this.bring(member, record);
     const admin = await this.client(members, 'user', 'admin');
-    await admin.foundGroup();
+    await admin.initGroup();
     return { members, admin };
   }
 

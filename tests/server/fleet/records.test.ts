@@ -30,7 +30,7 @@ function pull(all, from, to, delivered = 2) {
 
 test('a chain of one-way links converges after any losses and restarts, and then sends nothing', async () => {
   const ids = ['a', 'b', 'c', 'd'];
-  const step = fc.tuple(fc.constantFrom('publish', 'wipe', 'restart', 'forget', 0, 1, 2, 2, 2), fc.nat(3));
+  const step = fc.tuple(fc.constantFrom('publish', 'wipe', 'restart', 0, 1, 2, 2, 2), fc.nat(3));
   const property = fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
     const [all, releases] = [{}, {}];
     let now = 0;
@@ -43,7 +43,6 @@ test('a chain of one-way links converges after any losses and restarts, and then
       const id = ids[at];
       if (kind === 'wipe' || kind === 'restart') start(id, kind === 'wipe' ? [] : all[id].all());
       if (kind === 'wipe' || kind === 'publish') publish(id);
-      if (kind === 'forget') for (const peer of ids) all[id].forget(peer);
       if (typeof kind === 'number' && at < 3) pull(all, id, ids[at + 1], kind);
     }
 

@@ -3,18 +3,15 @@ import { expect, test } from 'vitest';
 import { openDevice, withAttachments } from '../../../src/device/node/library.js';
 import { call, httpServer, scratch, webReplica } from './site.js';
 
-test.each([
-  ['a proxy that drops Range', { dropsRange: true, size: 1_500_000 }],
-  ['a server that takes only Range', { isOld: true, size: 5_000 }],
-  ['both', { dropsRange: true, isOld: true, size: 5_000 }],
-])('a device reads an attachment through %s', async (_, { dropsRange, isOld, size }) => {
+test('a device reads an attachment through a proxy that drops Range', async () => {
+  const size = 1_500_000;
   const [replica, content] = [await webReplica(), randomBytes(size)];
   await replica.session().attachments('').put('photo', content);
   let moved = 0;
   const proxy = await httpServer(async (request, response) => {
     const { url, method, headers } = request;
-    if (headers.upgrade || (isOld && url.includes('bytes='))) return response.writeHead(400).end();
-    if (dropsRange) delete headers.range;
+    if (headers.upgrade) return response.writeHead(400).end();
+    delete headers.range;
     try {
       const reply = await call(replica.web, url, { method, headers, body: Buffer.concat(await request.toArray()) });
       if (url.startsWith('/attachments')) moved += reply.bytes.length;
@@ -34,7 +31,7 @@ test.each([
   try {
     await device.synced();
     expect(content.equals(await (await device.attachments('').get('photo')).bytes())).toBe(true);
-    if (!(isOld && dropsRange)) expect(moved, 'each byte is sent once').toBe(size);
+    expect(moved, 'each byte is sent once').toBe(size);
   } finally {
     await device.close();
   }

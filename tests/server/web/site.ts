@@ -75,7 +75,11 @@ export async function call(url, path, { method = 'GET', token, headers = {}, bod
   return { status: response.statusCode, headers: response.headers, bytes, text: `${bytes}`, json, error: json?.error };
 }
 
-export const hello = (more = {}) => ({ type: 'hello', version: 1, user: 'ana', device: 'a'.repeat(24), ...more });
+export const hello = ({ device = 'a'.repeat(24), sync, ...more } = {}) => ({
+  ...{ type: 'hello', version: 1, user: 'ana', device, writers: [[device.slice(12), 0]] },
+  sync: sync && { resumes: true, ...sync },
+  ...more,
+});
 
 /** Opens a WebSocket to the device route. Rejects with the status if the upgrade is refused. */
 export async function socketTo(url, options = {}) {

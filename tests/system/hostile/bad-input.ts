@@ -72,7 +72,6 @@ const SERVICES: Readonly<Record<MethodName, ServiceName>> = {
   log: 'admin',
   retire: 'admin',
   fleet: 'admin',
-  repairClock: 'admin',
   digest: 'admin',
   exportBatch: 'admin',
   beginImport: 'admin',

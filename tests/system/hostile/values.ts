@@ -236,7 +236,6 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     4: i64(1),
   },
   fleet: {},
-  repairClock: {},
   shutdown: {},
   change: CHANGE,
   changeMany: { 1: list(WireType.struct, [struct(CHANGE)]), 2: i32(1) },

@@ -1,5 +1,4 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { BUILDER, WITHOUT_USER_CACHE } from './builder.js';
@@ -9,13 +8,6 @@ test('errors of the bundled library go by their own name in a stack trace', asyn
   const error = await openReplica({}).catch((thrown) => thrown);
   expect(error.constructor.name).toBe('BaristaError');
 });
-
-test.for(['../cli/main.js', '../client/library.js', '../../../package.json', '../../../barista.thrift'])(
-  'programs find %s from the library, as in release 0.1.0',
-  (path) => {
-    expect(existsSync(new URL(path, import.meta.resolve('barista')))).toBe(true);
-  },
-);
 
 test.for(['main', 'replica'])('V8 takes the code cache of %s', (name) => {
   const path = fileURLToPath(new URL(`../../../dist/src/bin/${name}.cjs`, import.meta.url));

@@ -45,7 +45,7 @@ export class Site {
   async found(ids) {
     // The operator's permissions reach the other replicas in the background.
     for (const id of ids) await this.admitted(id);
-    return this.must(['group', 'found'], ids);
+    return this.must(['group', 'init'], ids);
   }
 
   async admitted(id) {

@@ -37,7 +37,7 @@ export class IncomingSnapshot<Op, Value> {
   readonly #parts: IncomingSnapshotParts<Op, Value>;
   /**
    * Set from the first page until the writes in the pages are claimed. That outlasts an installation only if it was
-   * stopped by a correction, or if an earlier edition has merged the pages as they arrived.
+   * stopped by a correction, or if release 0.6.0 or earlier has merged the pages as they arrived.
    */
   awaited: AwaitedSnapshot | null;
   /** Covers the writes of the snapshots that were merged in full; null once all of them are claimed. */
@@ -45,10 +45,10 @@ export class IncomingSnapshot<Op, Value> {
   /** Covers the pages that the sources of snapshots had merged and not claimed; null once they are claimed. It is not stored. */
   #relayed: VersionVector | null = null;
 
-  constructor(parts: IncomingSnapshotParts<Op, Value>, stored: CompactionState | undefined) {
+  constructor(parts: IncomingSnapshotParts<Op, Value>, stored: CompactionState) {
     this.#parts = parts;
-    this.awaited = stored?.awaited ?? null;
-    this.merged = stored?.snapshot ?? null;
+    this.awaited = stored.awaited;
+    this.merged = stored.snapshot;
   }
 
   /**

@@ -2,11 +2,11 @@ import { decodeVector } from '../bases/archive-format.js';
 import { decodeWrites, NO_REFERENCE } from '../keys/write-codec.js';
 import type { WriteLog } from '../log/write-log.js';
 import { VersionVector } from '../model/version-vector.js';
-import type { InheritedPages } from '../ports/state.js';
+import type { InheritedPages } from '../ports/stored-state.js';
 import type { Staging } from './staging.js';
 
 /**
- * Converts the records of editions 4 and 5 into staged transfers. Those editions merged a page as it arrived, and stored only
+ * Converts the records of releases 0.3.0 to 0.6.0 into staged transfers. Those merged a page as it arrived, and stored only
  * its tombstones and parts of batches until the last page. An incomplete snapshot begins again.
  */
 export function stageInherited<Op, Value>(

@@ -5,13 +5,6 @@ import type { ArrivalInterval, RetentionState } from '../ports/state.js';
 /** The number of intervals into which a period is divided. A write is retained for up to one interval longer. */
 export const INTERVALS = 16;
 
-const NO_ARRIVALS: RetentionState = {
-  horizon: { ms: DEFAULT_HORIZON_MS, setAt: 0 },
-  uptime: 0,
-  recent: [],
-  waiting: [],
-};
-
 /**
  * Tracks when writes arrived, since every retention period starts then. All are measured in uptime, so neither a
  * clock jump nor downtime shortens the wait for retries or for other members.
@@ -29,7 +22,7 @@ export class Retention {
   #at: number | null = null;
 
   /** `retainedMs` is the minimum time that a write stays in the log. */
-  constructor(retainedMs: number, stored: RetentionState = NO_ARRIVALS) {
+  constructor(retainedMs: number, stored: RetentionState) {
     this.#retainedMs = retainedMs;
     this.horizon = stored.horizon;
     this.isUnlinked = stored.isUnlinked === true;

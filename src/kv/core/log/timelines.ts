@@ -51,12 +51,12 @@ export class Timelines<Op> {
   readonly #reach: VersionVector;
   forks: readonly Fork[];
 
-  constructor(archive: Archive<Op>, seen: VersionVector, startsMax: number, stored: TimelinesState | undefined) {
+  constructor(archive: Archive<Op>, seen: VersionVector, startsMax: number, stored: TimelinesState) {
     this.#archive = archive;
     this.#seen = seen;
     this.#startsMax = startsMax;
-    this.forks = stored?.forks ?? [];
-    this.#reach = stored?.reach.clone() ?? new VersionVector();
+    this.forks = stored.forks;
+    this.#reach = stored.reach.clone();
     for (const origin of archive.recordNames('starts')) {
       this.#starts.set(origin as Origin, decodeStarts(archive.record('starts', origin) as Uint8Array));
     }

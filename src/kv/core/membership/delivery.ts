@@ -1,5 +1,4 @@
 import type { Origin } from '../../../base/ids.js';
-import { TIME_MAX } from '../../../base/limits.js';
 import { VersionVector } from '../model/version-vector.js';
 import type { DeliveryState, ReplicaState } from '../ports/state.js';
 
@@ -17,13 +16,13 @@ export class Delivery {
   /** The value that was stored last, and the wall clock at that time. */
   #stored = { upTo: 0, at: Number.NEGATIVE_INFINITY };
 
-  constructor(self: Origin, seen: VersionVector, kept: ReplicaState | null) {
+  constructor(self: Origin, seen: VersionVector, { delivered, compaction }: ReplicaState) {
     this.#self = self;
     this.#seen = seen;
-    this.upTo = Math.min(kept?.delivered ?? TIME_MAX, seen.get(self));
-    const { origin = self, former = new VersionVector() } = kept?.compaction?.delivery ?? {};
+    this.upTo = Math.min(delivered, seen.get(self));
+    const { origin, former } = compaction.delivery;
     this.former = former;
-    if (origin !== self) this.#raiseFormer(new VersionVector([[origin, kept?.delivered ?? 0]]));
+    if (origin !== self) this.#raiseFormer(new VersionVector([[origin, delivered]]));
   }
 
   get state(): DeliveryState {

@@ -72,8 +72,8 @@ export class SurveyRelay {
   }
 
   /**
-   * Returns this replica's new answers, which the caller passes to `take` once they are durable. A neighbour that does
-   * not know surveys never answers, so this replica answers for silent neighbours from their last vectors.
+   * Returns this replica's new answers, which the caller passes to `take` once they are durable. A neighbour may be
+   * unreachable, so this replica answers for silent neighbours from their last vectors.
    */
   answers(
     { origin, seen, knowsAll }: SurveyState,

@@ -11,7 +11,7 @@ export interface AttachmentName {
 
 /** A call that a replica may make for one of its links, which then counts, limits and pauses it. */
 export interface ContentRequest {
-  /** The calling replica; absent for a client, and for releases up to 0.7.0. */
+  /** The calling replica; absent for a client. */
   readonly from?: Origin | undefined;
   /** The linked peer to which the server has attributed the connection. It is not on the wire. */
   readonly caller?: ReplicaId | undefined;

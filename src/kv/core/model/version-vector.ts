@@ -321,3 +321,8 @@ export function vectorsAsLists(_name: string, value: unknown): unknown {
 export function listsAsVectors(_name: string, value: { readonly entries?: [Origin, number][] } | null): unknown {
   return Array.isArray(value?.entries) ? new VersionVector(value.entries) : value;
 }
+
+/** The origins of which the vector covers a write. */
+export function writersIn(vector: VersionVector): readonly Origin[] {
+  return [...vector.entries()].filter(([, time]) => time > 0).map(([origin]) => origin);
+}

@@ -4,6 +4,7 @@ import type { History } from '../model/history.js';
 import type { VersionVector } from '../model/version-vector.js';
 import type { Write } from '../model/write.js';
 import type { ReplicaState } from './state.js';
+import type { StoredState } from './stored-state.js';
 
 /**
  * Stores the writes and metadata of a replica. Reads are synchronous and see every earlier change. A crash atomically
@@ -54,7 +55,7 @@ export interface ReplicaStorage<Op> {
   /** Lowers the entry of `origin`, since these writes were moved to another origin. */
   lowerSeen(origin: Origin, acceptTime: number): void;
   /** The state that `saveState` stored last; null at first. */
-  loadState(): ReplicaState | null;
+  loadState(): StoredState | null;
   saveState(state: ReplicaState): void;
 }
 

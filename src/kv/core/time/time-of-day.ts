@@ -90,10 +90,10 @@ export class TimeOfDay {
   /** The number of steps of the machine's clock in this run. A virtual machine that resumes from a snapshot takes one. */
   steps = 0;
 
-  constructor(parts: TimeOfDayParts, stored: TimeOfDayState | undefined) {
+  constructor(parts: TimeOfDayParts, stored: TimeOfDayState) {
     this.#parts = parts;
-    this.#known = stored !== undefined && this.isSet(stored.known) ? stored.known : 0;
-    this.#swept = stored !== undefined && this.isSet(stored.swept) ? stored.swept : 0;
+    this.#known = this.isSet(stored.known) ? stored.known : 0;
+    this.#swept = this.isSet(stored.swept) ? stored.swept : 0;
     this.#sweptAt = parts.uptime();
   }
 

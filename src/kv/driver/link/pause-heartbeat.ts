@@ -80,7 +80,7 @@ export class PauseHeartbeat<Op> {
     return Math.min(Math.ceil((this.#parts.context.settings.heartbeatMs ?? HEARTBEAT_MS) / 2), IDLE_PULL_MS_MAX);
   }
 
-  /** A peer answers early when it stops. One of release 0.7.0 does so for as long as it has new writes. */
+  /** A peer answers early when it stops. */
   #delayAfter(outcome: Outcome<void>, leftMs: number): number {
     this.#retries = outcome.ok && leftMs <= FIRST_BUDGET_MS ? 0 : this.#retries + 1;
     const delayMs = delayAfterRejections(this.#retries);

@@ -1,13 +1,12 @@
 import type { Origin } from '../../../base/ids.js';
 import type { Membership } from '../membership/membership.js';
-import type { Horizon, PullBatch } from '../messages/messages.js';
+import type { PullBatch } from '../messages/messages.js';
 import type { ReplicaRestrictions } from '../restricted/trust.js';
 import type { AcceptClock } from '../time/clock.js';
 import type { CorrectedTransfers, Corrections } from './corrections.js';
 import type { Skips } from './skips.js';
-import { INHERITED_HORIZON } from './stored-state.js';
 
-interface EarlierPeersParts<Op, Value> {
+interface ClockRepairsParts<Op, Value> {
   readonly clock: AcceptClock;
   readonly members: Membership;
   readonly corrections: Corrections<Op, Value>;
@@ -15,11 +14,14 @@ interface EarlierPeersParts<Op, Value> {
   readonly save: () => void;
 }
 
-/** The steps of a pull that the stored clock repairs of releases 0.2.0 and 0.3.0 make necessary. */
-export class EarlierPeers<Op, Value> {
-  readonly #parts: EarlierPeersParts<Op, Value>;
+/**
+ * The steps of a pull that the clock repairs of releases 0.2.0 and 0.3.0 make necessary. No migration can replace them: a
+ * member that was absent still holds the original writes, and learns of their repair only from a peer.
+ */
+export class ClockRepairs<Op, Value> {
+  readonly #parts: ClockRepairsParts<Op, Value>;
 
-  constructor(parts: EarlierPeersParts<Op, Value>) {
+  constructor(parts: ClockRepairsParts<Op, Value>) {
     this.#parts = parts;
   }
 
@@ -46,9 +48,4 @@ export class EarlierPeers<Op, Value> {
     const { corrections, skips } = this.#parts;
     return skips.applyTo(corrections.applyTo(batch, isTrusted, compacted));
   }
-}
-
-/** The horizon that a batch announces. A bundle of release 0.1.0 has none: that release waited without limit. */
-export function horizonOf({ horizon, edition = 1 }: PullBatch<unknown>): Horizon | undefined {
-  return horizon ?? (edition < 3 ? INHERITED_HORIZON : undefined);
 }

@@ -2,26 +2,16 @@ import { describe, expect, test } from 'vitest';
 import { withoutTrail } from '../../../src/kv/core/keys/trail.js';
 import { append, DAY, increment, put, putIfAbsent, Site, Sites, setAdd, setRemove } from './sites.js';
 
-/* A peer of edition 3 relays no starts, and compacts without trails. */
+/* Release 0.2.0 recorded no starts, and compacted without trails. Its writes and bases outlast its upgrade. */
 
-/** The site as a source that announces no more than edition 3 does. */
+/** The site as a source that knows no more of its writes than that release did. */
 function earlier(site) {
   const serve = (request, now) => {
     const { starts, startsDigest, recovered, forks, gaps, wall, skip, ...batch } = site.replica.serve(request, now);
-    return { ...batch, report: null, edition: 3 };
+    return { ...batch, report: null };
   };
   return { now: site.now, replica: { id: site.replica.id, serve } };
 }
-
-test('a minority keeps its appends in the log, since the majority may compact them without a trail', () => {
-  const sites = new Sites({ aloneWritesMax: 100 });
-  const [away, a] = sites.cluster('away', 'a', 'b');
-  away.pull(earlier(a));
-  away.write('n', increment(1));
-  away.write('k', append('x'));
-  sites.run([away], 32 * DAY);
-  expect([...away.replica.log(null)].map(({ key }) => key)).toEqual(['k']);
-});
 
 test('a reverted replica does not send again what such a peer has compacted', () => {
   const sites = new Sites();

@@ -223,7 +223,7 @@ groups:
 
       # BaristaGroupStands and BaristaPostgresNoPrimary cover the other symptoms, once for the whole group.
       - alert: BaristaGroupCannotServe
-        expr: barista_group_symptom_seconds{symptom=~"writes-wait|unreadable|disputed"} > 0
+        expr: barista_group_symptom_seconds{symptom=~"writes-wait|unreadable|disputed|damaged"} > 0
         for: 1m
         labels: { severity: critical }
         annotations:

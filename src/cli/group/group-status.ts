@@ -3,7 +3,7 @@ import { printable } from '../../base/printable.js';
 import { endOf, type GroupReport, isReportedRevoked } from '../../client/group/group-report.js';
 import { DORMANT_ADVICE, FENCED_ADVICE, type GroupMember, type GroupStatus } from '../../group/host/calls.js';
 import { optionsOf } from '../../group/host/services.js';
-import { describeSymptom, type Symptom } from '../../group/host/symptoms.js';
+import { DAMAGED_ADVICE, describeSymptom, type Symptom } from '../../group/host/symptoms.js';
 import { isBehind } from '../../group/raft/entry.js';
 import { describePostgres, postgresJson, postgresNotices } from '../postgres/postgres-status.js';
 
@@ -20,6 +20,10 @@ const NOT_FENCED = 'is not fenced yet, so it may accept writes: run this command
 
 const DISPUTED_ADVICE =
   '. Nothing is replaced: start any stopped member, or compare the copies and remove the member whose copy is damaged';
+const SYMPTOM_ADVICE = new Map([
+  ['disputed', DISPUTED_ADVICE],
+  ['damaged', `. ${DAMAGED_ADVICE}`],
+]);
 
 interface MemberReport extends GroupMember {
   readonly isLeader: boolean;
@@ -197,7 +201,7 @@ export function hasSymptoms(report: GroupReport): boolean {
 
 function noticesOfSymptoms(report: GroupReport, { number, replica }: MemberReport): readonly string[] {
   return symptomsOf(report, number).map((symptom) => {
-    const advice = symptom.kind === 'disputed' ? DISPUTED_ADVICE : '';
+    const advice = SYMPTOM_ADVICE.get(symptom.kind) ?? '';
     return `${replica} ${describeSymptom(symptom)}${advice}`;
   });
 }

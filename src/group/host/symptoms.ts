@@ -19,7 +19,11 @@ const TEXTS = {
   'no-primary': () => 'has had no PostgreSQL primary that serves',
   unreadable: (database: string) => `has been unable to read ${database}`,
   disputed: (database: string) => `has found no majority for any of the differing copies of ${database}`,
+  damaged: (database: string) => `has had only a damaged copy of ${database}`,
 } as const;
+
+export const DAMAGED_ADVICE =
+  'Save a copy of its folder, then drop the database and restore it: see "A damaged database" in docs/operate/groups.md';
 
 type SymptomKind = keyof typeof TEXTS;
 
@@ -41,18 +45,20 @@ export function describeSymptom({ kind, ms, database }: Symptom): string {
 export class SymptomTimer {
   readonly #kind: SymptomKind;
   readonly #gapMs: number;
+  readonly #afterMs: number;
   #span: { readonly since: number; readonly seenAt: number } | null = null;
 
   /** The condition may be absent for `gapMs` without having ended. */
-  constructor(kind: SymptomKind, gapMs = 0) {
+  constructor(kind: SymptomKind, gapMs = 0, afterMs = SYMPTOM_MS) {
     this.#kind = kind;
     this.#gapMs = gapMs;
+    this.#afterMs = afterMs;
   }
 
-  /** The symptom, once samples have shown the condition for `SYMPTOM_MS`. */
+  /** The symptom, once samples have shown the condition for `afterMs`. */
   get symptoms(): readonly Symptom[] {
     const ms = this.#span === null ? 0 : Math.round(this.#span.seenAt - this.#span.since);
-    return ms >= SYMPTOM_MS ? [{ kind: this.#kind, ms }] : [];
+    return ms >= this.#afterMs ? [{ kind: this.#kind, ms }] : [];
   }
 
   sample(isPresent: boolean, now: number): void {

@@ -1,6 +1,7 @@
 import type { Log } from '../../base/log.js';
 import { backoffMs } from '../../base/retry/backoff.js';
 import type { DatabaseHost } from '../host/ports.js';
+import { DAMAGED_ADVICE } from '../host/symptoms.js';
 import type { MemberNumber } from '../raft/entry.js';
 import { type Doubt, readDoubt, removeDoubt, writeDoubt } from './process/doubt-file.js';
 import type { Verdict } from './verdict.js';
@@ -34,6 +35,8 @@ export class DamageVote {
   #doubt: Doubt | null;
   /** True if the last check has found differing copies, and no majority. */
   #isDisputed = false;
+  /** True if the last check has found only damaged copies. */
+  #isDamaged = false;
   #isWanted = false;
   #isVoting = false;
   #votes = { count: 0, dueAt: Number.NEGATIVE_INFINITY };
@@ -54,6 +57,10 @@ export class DamageVote {
 
   get isDisputed(): boolean {
     return this.#isDisputed;
+  }
+
+  get isDamaged(): boolean {
+    return this.#isDamaged;
   }
 
   /** True if the copy is in doubt, and the next check is unlikely to clear it. */
@@ -102,6 +109,13 @@ export class DamageVote {
   decide({ index, copies, right, differing, isDamaged }: Verdict): void {
     const { name, path, host, log, replace, accept } = this.#parts;
     const doubt = this.#doubt;
+    if (isDamaged && doubt !== null) {
+      const message = `database ${name} is damaged, and is not served: no member has a better copy`;
+      if (!this.#isDamaged) log.warn({ database: name, code: 'ERR_CORRUPT' }, `${message}. ${DAMAGED_ADVICE}`);
+      this.#isDamaged = true;
+      this.#isDisputed = false;
+      return;
+    }
     if (!right.includes(host.self)) {
       const table = differing.find(({ member }) => member === host.self)?.table;
       if (right.length > 0 && (table !== undefined || this.hasFailed)) {
@@ -115,10 +129,7 @@ export class DamageVote {
 
     this.#isDisputed = false;
     if (doubt === null || index <= doubt.index) return;
-    if (isDamaged) {
-      const message = `database ${name} fails its checksums, and no member has a better copy: serving it as it is`;
-      log.warn({ database: name, code: 'ERR_CORRUPT' }, `${message}. Compare it with a backup`);
-    } else log.info({ database: name }, `the comparison has confirmed this member's copy of database ${name}`);
+    log.info({ database: name }, `the comparison has confirmed this member's copy of database ${name}`);
     if (doubt.isCertain) accept();
     removeDoubt(path);
     this.#settle();
@@ -126,6 +137,7 @@ export class DamageVote {
 
   #settle(): void {
     this.#doubt = null;
+    this.#isDamaged = false;
     this.#isDisputed = false;
     this.#parts.onDoubt(false);
   }

@@ -8,6 +8,8 @@ export interface DatabaseSample {
   /** False while its process is not running, and while its file is in doubt or is being replaced. */
   readonly isComplete: boolean;
   readonly isDisputed: boolean;
+  /** True if no member has a copy without damage. */
+  readonly isDamaged: boolean;
   /** True if a read waits for the process to apply entries. */
   readonly hasWaitingReads: boolean;
   /** True if a write waits in the queue, or for the log. */
@@ -25,6 +27,8 @@ export class DatabaseSymptoms {
   readonly #reads = new SymptomTimer('unreadable');
   readonly #writes = new SymptomTimer('writes-wait', RETRIED_MS);
   readonly #dispute = new SymptomTimer('disputed');
+  /** No failover ends this condition, so it is reported with the second sample. */
+  readonly #damage = new SymptomTimer('damaged', 0, 1);
   /** The events since the last sample. */
   readonly #events = new Set<'report' | 'crash' | 'queued'>();
   /** When SQLite last called the database malformed. */
@@ -36,7 +40,7 @@ export class DatabaseSymptoms {
 
   get symptoms(): readonly Symptom[] {
     const unreadable = this.isDown ? this.#down : this.#reads;
-    const symptoms = [unreadable, this.#writes, this.#dispute].flatMap((timer) => timer.symptoms);
+    const symptoms = [this.#damage, unreadable, this.#writes, this.#dispute].flatMap((timer) => timer.symptoms);
     return symptoms.map((symptom) => ({ database: this.#name, ...symptom }));
   }
 
@@ -65,6 +69,7 @@ export class DatabaseSymptoms {
     this.#down.sample(!state.isComplete || events.has('crash'), now);
     this.#reads.sample((state.hasWaitingReads && isSilent) || now < this.#malformedAt + RETRIED_MS, now);
     this.#dispute.sample(state.isDisputed, now);
+    this.#damage.sample(state.isDamaged, now);
 
     const isWaiting = state.hasWaitingWrites || events.has('queued') || (state.hasPipelinedWrites && isSilent);
     if (state.isWritable) this.#writes.end();

@@ -18,6 +18,10 @@ const BATCH_BYTES = 4 * 1024 * 1024;
 /** The delay before restarting the process, in milliseconds: normally, and after a failure of the disk or the file. */
 const PAUSE_MS = 100;
 const DISK_PAUSE_MS = 2_000;
+/** Other programs see a leader's commits this many milliseconds late. Each time costs a frame, and SQLite's page cache. */
+const REVEAL_MS = 20;
+/** How long the process may take for that before it is killed, in milliseconds. */
+const REVEAL_MS_MAX = 1_000;
 /** The delay before retrying a checkpoint that readers have blocked, in milliseconds. */
 const CHECKPOINT_PAUSE_MS = 1_000;
 
@@ -41,6 +45,8 @@ type Opened = FileNote & { readonly wasChanged?: boolean };
 export type NewCommand = SqlCommand extends infer O ? (O extends SqlCommand ? Omit<O, 'id'> : never) : never;
 
 export interface WriterEvents {
+  /** Returns true if the database has no uncommitted changes. */
+  readonly isQuiescent: () => boolean;
   /** Called with the changes of a report, before its results are delivered. */
   readonly onReport: (report: Report) => void;
   /** Called after the results of a report are delivered. */
@@ -101,6 +107,9 @@ export class DatabaseWriter {
   #waiting: { readonly index: number; readonly done: () => void }[] = [];
   #flushes: { readonly index: number; readonly done: () => void }[] = [];
   #areReadsHeld = false;
+  /** True if the process has executed statements whose commits other programs cannot see yet. */
+  #isHiding = false;
+  #isRevealDue = false;
   #isCheckpointing = false;
   /** True if the process has reported a long WAL. */
   #isLogLong = false;
@@ -244,7 +253,26 @@ export class DatabaseWriter {
   /** Sends a command to the process. Returns its id. */
   execute(command: NewCommand, answered: OnResult): number {
     this.#sendBatch();
+    this.#isHiding ||= command.kind === 'run' || command.kind === 'begin';
     return this.#send(command, answered);
+  }
+
+  /** Lets a copy of the folder show the latest commits. Call it whenever the database becomes quiescent. */
+  revealSoon(): void {
+    if (!this.#isHiding || this.#isRevealDue) return;
+    this.#isRevealDue = true;
+    this.#system.timers.after(REVEAL_MS, () => {
+      this.#isRevealDue = false;
+      this.#reveal(() => undefined);
+    });
+  }
+
+  /** Returns false if there is nothing to reveal, or that is not safe now. */
+  #reveal(done: OnResult): boolean {
+    if (!this.#isHiding || !this.#isOpen || this.#isKilled || !this.#events.isQuiescent()) return false;
+    this.#isHiding = false;
+    this.#send({ kind: 'reveal' }, done);
+    return true;
   }
 
   #send(command: NewCommand, answered: OnResult): number {
@@ -345,7 +373,15 @@ export class DatabaseWriter {
     this.#isStopped = true;
     // No checkpoint will follow, so release its waiters.
     for (const flush of this.#flushes.splice(0)) flush.done();
-    this.pause(done);
+    const isRevealing = this.#reveal((answer) => {
+      if (answer !== null) this.restart();
+    });
+    if (!isRevealing) return this.pause(done);
+    const cancel = this.#system.timers.after(REVEAL_MS_MAX, () => this.restart());
+    this.#paused = () => {
+      cancel();
+      done();
+    };
   }
 
   #start(): void {

@@ -6,9 +6,9 @@ export interface Verdict {
   readonly index: number;
   /** The number of members that store the database. */
   readonly copies: number;
-  /** The members whose copies have won the vote; empty if it is undecided. */
+  /** The members whose copies have won the vote; empty if it is undecided, or all are damaged. */
   readonly right: readonly MemberNumber[];
-  /** True if those copies are damaged, and have won because there is no other. */
+  /** True if the copies are equal and damaged, and there is no other. */
   readonly isDamaged: boolean;
   /** The members that differ from the winners, each with its first differing table. Without winners: from any other. */
   readonly differing: readonly { readonly member: MemberNumber; readonly table: string }[];
@@ -29,7 +29,7 @@ type Copy = Digest & { readonly member: MemberNumber };
  * 1. A majority among the sound copies.
  * 2. A majority among the sound and the unverified copies, unless a sound one differs. Separate disks do not fail alike,
  *    so these copies were checkpointed by another program.
- * 3. All copies, if they are equal. Waiting would not bring a better one.
+ * 3. All copies, if they are equal, unless all are damaged.
  */
 export function verdictOf(index: number, ballots: readonly Ballot[]): Verdict {
   const copies = ballots.flatMap(({ member, digest }) =>
@@ -45,7 +45,7 @@ export function verdictOf(index: number, ballots: readonly Ballot[]): Verdict {
   });
   const equal = winner === undefined ? [] : copies.filter((copy) => isEqual(copy, winner));
   const isDamaged = equal.length > 0 && equal.every(({ condition }) => condition === 'damaged');
-  return { index, copies: ballots.length, right: intactAmong(equal), isDamaged, differing };
+  return { index, copies: ballots.length, right: isDamaged ? [] : intactAmong(equal), isDamaged, differing };
 }
 
 function winnerOf(copies: readonly Copy[], silent: number): Copy | undefined {

@@ -59,7 +59,7 @@ export async function memberFailure(
 
 /** Returns why this member is not ready; null if it is. The other symptoms are the group's, and leave the store working. */
 export function groupFailure(status: GroupStatus | null): string | null {
-  const symptom = status?.symptoms?.find(({ kind }) => kind === 'unreadable');
+  const symptom = status?.symptoms?.find(({ kind }) => kind === 'unreadable' || kind === 'damaged');
   return symptom === undefined ? null : failureOf(symptom);
 }
 

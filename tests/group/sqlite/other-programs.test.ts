@@ -1,6 +1,7 @@
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { DatabaseSync } from '@photostructure/sqlite';
 import { expect, onTestFinished, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
@@ -83,10 +84,11 @@ test.for(Array.from({ length: SEEDS }, (_, at) => at + 1))(
     for (let i = 0; i < 20; i++) change();
     leader.checkpoint(1, () => undefined);
 
-    // The member's WAL may lack the last entries of its log.
     const entries = Array.from({ length: 1 + random.below(15) }, change);
-    crash('a', 'b');
+    answer(leader, { kind: 'reveal' });
+    // The last of them are not committed yet.
     entries.push(...Array.from({ length: random.below(3) }, change));
+    crash('a', 'b');
     const before = readFileSync(path('b'));
     inspect(path('b'));
     const isChanged = !before.equals(readFileSync(path('b')));
@@ -103,13 +105,80 @@ test.for(Array.from({ length: SEEDS }, (_, at) => at + 1))(
   },
 );
 
-test('a change that the log does not have shows as damage after such a checkpoint', () => {
+test.for([
+  ['the first after a checkpoint', []],
+  ['one after a committed one', ["insert into notes values ('tea')"]],
+])('another program does not see or checkpoint an uncommitted change: %s', ([, committed]) => {
   const all = files();
-  run(withOrder(all), "insert into notes values ('never committed')");
+  const leader = withOrder(all);
+  const entries = committed.map((text) => run(leader, text));
+  answer(leader, { kind: 'reveal' });
+  const expected = digest(leader);
+  // It exceeds SQLite's page cache, so frames are written twice.
+  run(
+    leader,
+    "update orders set what = 'pay 5'; insert into notes values (zeroblob(20000000)); update notes set text = 1",
+  );
+  all.crash('a', 'b');
+
+  const shell = new DatabaseSync(all.path('b'));
+  const row = shell.prepare('select what, (select count(*) from notes) as notes from orders').get();
+  shell.close();
+  expect({ ...row }).toEqual({ what: 'pay 1000', notes: committed.length });
+  const member = all.open('b');
+  for (const entry of entries) put(member, entry);
+  expect(digest(member)).toEqual(expected);
+});
+
+/* Release 0.8.0 left uncommitted changes visible. So does a program that has the database open during the crash. */
+test.for([
+  ['a page that the log does not change', []],
+  ['a page that the last entry changes', ['insert into orders values (1)']],
+  ['a page that an earlier entry changes', ['insert into orders values (1)', 'insert into notes values (1)']],
+])('an uncommitted change that was checkpointed shows as damage, also at the next start: %s', ([, committed]) => {
+  const all = files();
+  const leader = withOrder(all);
+  const entries = committed.map((text) => run(leader, text));
+  run(leader, "update orders set what = 'pay 9999' where rowid = 1");
+  answer(leader, { kind: 'reveal' });
   all.crash('a', 'b');
   inspect(all.path('b'));
+  for (const [name, next] of ['bc', 'cd']) {
+    const member = all.open(name);
+    for (const entry of entries) put(member, entry);
+    expect([member.wasChanged, digest(member).condition]).toEqual([true, 'damaged']);
+    all.crash(name, next);
+  }
+});
+
+test("a disk's damage to a page that the log changes shows as damage, also after a checkpoint", () => {
+  const all = files();
+  const leader = withOrder(all);
+  const texts = ['insert into orders values (1); insert into notes values (1)', 'insert into notes values (2)'];
+  const entries = texts.map((text) => run(leader, text));
+  all.crash('a', 'b');
+  changeAmount(all.path('b'));
+  utimesSync(all.path('b'), 1_000, 1_000);
   const member = all.open('b');
+  for (const entry of entries) put(member, entry);
   expect([member.wasChanged, digest(member).condition]).toEqual([true, 'damaged']);
+  member.checkpoint(3, () => undefined);
+  all.crash('b', 'c');
+  expect(digest(all.open('c')).condition).toBe('damaged');
+});
+
+test('a write that only reads a damaged page is not reported, unlike one after a change of the time alone', async () => {
+  const all = files();
+  const leader = withOrder(all);
+  const copyOrders = () => run(leader, 'insert into notes select what from orders');
+  // The clock of the file system advances in steps.
+  await pause(20);
+  utimesSync(all.path('a'), 1_000, 1_000);
+  expect(copyOrders().changes).toHaveLength(1);
+  await pause(20);
+  changeAmount(all.path('a'));
+  utimesSync(all.path('a'), 1_000, 1_000);
+  expect(copyOrders).toThrow(DamagedFile);
 });
 
 test('a checkpoint beside the running process ends it, before it reads a page from the wrong place', () => {

@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { Lock } from '../../../src/client/library.js';
 import { onlyLong } from '../../support/length.js';
-import { changeAmount, changeSilently, changeUnnoticed, overwrite, PATIENT, photos, Shop, SLOW, SOON } from './shop.js';
+import { changeSilently, changeUnnoticed, overwrite, PATIENT, photos, Shop, SLOW, SOON } from './shop.js';
 
 /* SQL databases with damaged files, blocked checkpoints and lost members, and what the status says meanwhile. */
 
@@ -72,14 +72,6 @@ onlyLong('without a majority nothing is replaced, also after a restart, and the 
   await shop.restart('c');
   await shop.expectRepaired('a', ['pay 1000', 'tea']);
   await shop.untilHealthy();
-});
-
-onlyLong('a single member keeps serving its damaged file', SLOW, async () => {
-  const shop = await Shop.open(['a']);
-  await shop.checkpoint();
-  await shop.damage('a', changeAmount);
-  await shop.db.run("insert into orders values ('tea')", [], PATIENT);
-  expect([await shop.ordersAt(['a']), shop.setAside]).toEqual([[['pay 9999', 'tea']], []]);
 });
 
 test('a checkpoint that a query has blocked runs without another request, and writes continue', SLOW, async () => {

@@ -65,7 +65,7 @@ export class Shop extends Servers {
   async damage(id, change) {
     this.kill(id);
     await this.running.get(id).child;
-    change(this.fileOf(id));
+    await change(this.fileOf(id));
     await this.restart(id);
   }
 

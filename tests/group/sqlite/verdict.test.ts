@@ -37,8 +37,9 @@ test.for([
   expect(verdictFor(copies.split(' '))).toMatchObject({ right, isDamaged: false });
 });
 
-test('damaged copies win only if there is no other, and the verdict says so', () => {
-  for (const words of [['d1'], ['d1', '-'], ['d1', 'd1', 'd1']]) expect(verdictFor(words).isDamaged).toBe(true);
+test('damaged copies do not win even if there is no other, and the verdict says so', () => {
+  for (const words of [['d1'], ['d1', '-'], ['d1', 'd1', 'd1']])
+    expect(verdictFor(words)).toMatchObject({ right: [], isDamaged: true });
 });
 
 test('among up to four members, a failing copy never replaces a sound one, and equal copies never wait', () => {
@@ -54,7 +55,8 @@ test('among up to four members, a failing copy never replaces a sound one, and e
       if (losers > 0) expect(count(`s${content}`), group.join()).toBeGreaterThan(losers + count('?'));
 
       const contents = new Set(group.filter((word) => word !== '-').map((word) => word[1]));
-      if (contents.size === 1 && count('?') === 0) expect(winners, group.join()).not.toEqual([]);
+      const hasUndamaged = group.some((word) => /^[su]/.test(word));
+      if (contents.size === 1 && count('?') === 0) expect(winners.length > 0, group.join()).toBe(hasUndamaged);
     }
   }
 });

@@ -10,6 +10,10 @@ export interface FileNote {
   readonly pages: number;
   /** Pages of entries up to this index may have reached the file. It is consistent again once those are replayed. */
   readonly reached: number;
+  /** Another program has checkpointed the file since `flushed`, so it may have the pages of any later entry. */
+  readonly isForeign?: true | undefined;
+  /** Damaged pages have been checkpointed, and so match their checksums. */
+  readonly isDamaged?: true | undefined;
 }
 
 const NEW: FileNote = { flushed: 0, pages: 0, reached: 0 };

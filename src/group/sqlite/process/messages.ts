@@ -38,6 +38,8 @@ export type SqlCommand =
   | { readonly kind: 'checkpoint'; readonly id: number; readonly index: number }
   /** `digest` returns the encoded `Digest`. `accept` renews the checksums of the pages that fail them. */
   | { readonly kind: 'digest' | 'accept'; readonly id: number }
+  /** Lets other programs see all commits so far, which the group must have committed. */
+  | { readonly kind: 'reveal'; readonly id: number }
   /** Copies the current database to a file, and verifies the copy. */
   | { readonly kind: 'copy'; readonly id: number; readonly path: string };
 
@@ -83,6 +85,7 @@ const KINDS: readonly SqlCommand['kind'][] = [
   'replace',
   'digest',
   'accept',
+  'reveal',
 ];
 
 /** Shared by all messages, because allocating a small buffer takes longer than filling it. */

@@ -98,7 +98,12 @@ function endCommit(writer: ByteWriter, pages: number, checksum: number): void {
 }
 
 /** Stages the changes of a commit, or of a part of one. `checksum` covers the earlier parts. */
-export function putChanges(file: PageFile, changes: Uint8Array, checksum: number): ChangesPut {
+export function putChanges(
+  file: PageFile,
+  changes: Uint8Array,
+  checksum: number,
+  onPage?: (page: number) => void,
+): ChangesPut {
   const reader = new ByteReader(changes);
   let sum = checksum;
   while (reader.remaining > 0) {
@@ -107,6 +112,7 @@ export function putChanges(file: PageFile, changes: Uint8Array, checksum: number
       const pages = reader.number();
       return { pages, isValid: reader.word() === sum, checksum: 0 };
     }
+    onPage?.(page);
     const content = file.edit(page);
     readRanges(reader, content);
     sum = crc32(content, sum);

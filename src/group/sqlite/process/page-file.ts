@@ -3,9 +3,11 @@ import {
   constants,
   copyFileSync,
   fstatSync,
+  fsyncSync,
   ftruncateSync,
   openSync,
   readSync,
+  rmSync,
   writeFileSync,
 } from 'node:fs';
 import { writeWhole } from '../../../disk/node/write-whole.js';
@@ -33,6 +35,11 @@ const STAGED_MAX = 4096;
 const FRAMES_AT_ONCE = 64;
 /** The size of the page cache. Consecutive commits mostly change the same pages. */
 const CACHED_PAGES = 4096;
+
+/** The page of a barrier frame. It is beyond the end of every database, so no query reads it and no checkpoint writes it. */
+const BARRIER_PAGE = 0x7fff_ffff;
+/** The offset of the salt in a frame's header. */
+const SALT_AT = 8;
 
 /** Flushes an open file, as `fsync` does. */
 export type FlushFile = (file: number, done: (error: Error | null) => void) => void;
@@ -72,6 +79,10 @@ export class PageFile {
   #written: number[] = [];
   readonly #writtenAt = new Map<number, number>();
   #checksum: readonly [number, number] = [0, 0];
+  /** The frame that hides all later ones from other programs; null if there is none. */
+  #barrier: number | null = null;
+  /** When the database file was last changed, as far as this process knows. Unlike `mtime`, no program can set it. */
+  #changedAt: number;
 
   /** SQLite must have the database open in WAL mode. `count` is its page count if the WAL is empty. */
   constructor(path: string, count: number) {
@@ -79,6 +90,7 @@ export class PageFile {
     this.#data = openSync(path, 'r');
     this.#wal = openSync(`${path}-wal`, 'r+');
     this.#shm = openSync(`${path}-shm`, 'r+');
+    this.#changedAt = fstatSync(this.#data).ctimeMs;
     this.#index = new WalIndex(this.#shm);
     this.#sums = new PageSums(path, this.#data, count, PAGE_BYTES);
     const state = this.#index.read();
@@ -100,9 +112,34 @@ export class PageFile {
     return this.#seen.frames - this.#checkpointed;
   }
 
-  /** The number of frames that fit into the WAL file at its current size. */
-  get capacity(): number {
-    return Math.floor(fstatSync(this.#wal).size / FRAME_BYTES);
+  /** True between `hide` and `reveal`. */
+  get isHiding(): boolean {
+    return this.#barrier !== null;
+  }
+
+  /**
+   * Hides the following commits from a program that opens the database after a crash, and would checkpoint them although
+   * the group may never commit them. It appends a frame with a wrong salt. SQLite's recovery ends at that frame, whereas
+   * connections that share the WAL index never check a salt. The caller holds the write lock.
+   */
+  hide(): void {
+    this.#staged.set(BARRIER_PAGE, Buffer.alloc(PAGE_BYTES));
+    this.#write(0);
+    const before = this.#seen;
+    this.#forget();
+    // SQLite has written the first page of a new database.
+    const after = { pages: Math.max(before.pages, 1), commits: before.commits, checksum: this.#checksum };
+    this.#index.append(before, [BARRIER_PAGE], after, PAGE_BYTES);
+    this.#seen = { ...this.#index.read(), pages: before.pages };
+    this.#barrier = this.#seen.frames;
+  }
+
+  /** Makes the frame of `hide` valid. The group must have committed everything in the WAL. */
+  reveal(): void {
+    if (this.#barrier === null) return;
+    const { salt } = this.#seen;
+    writeWhole(this.#wal, salt, 0, salt.length, offsetOf(this.#barrier) + SALT_AT);
+    this.#barrier = null;
   }
 
   /**
@@ -114,6 +151,7 @@ export class PageFile {
     const state = this.#index.read();
     const first = this.#follow(state);
     if (state.frames < first) return false;
+    this.#verifyIfChanged();
     const pages = this.#index.pagesOf(first, state.frames);
     const last = new Map<number, number>();
     for (const [i, page] of pages.entries()) last.set(page, first + i);
@@ -131,6 +169,25 @@ export class PageFile {
     this.#note(pages, first);
     this.#seen = state;
     return true;
+  }
+
+  /** SQLite does not say which pages it has read, so all are verified once another program has touched the file. */
+  #verifyIfChanged(): void {
+    const { ctimeMs } = fstatSync(this.#data);
+    if (ctimeMs === this.#changedAt) return;
+    const [page] = this.failingPages();
+    if (page !== undefined) throw new DamagedFile(`page ${page} does not match its checksum`);
+    this.#changedAt = ctimeMs;
+  }
+
+  /** Runs SQLite's checkpoint, which is the only change of the database file that needs no verification. */
+  checkpointing<Result>(checkpoint: () => Result): Result {
+    this.verifyLog();
+    this.reveal();
+    const isKnown = fstatSync(this.#data).ctimeMs === this.#changedAt;
+    const result = checkpoint();
+    if (isKnown) this.#changedAt = fstatSync(this.#data).ctimeMs;
+    return result;
   }
 
   #readFrames(first: number, count: number): void {
@@ -217,7 +274,12 @@ export class PageFile {
     const before = this.#seen;
     const pages = this.#written;
     this.#forget();
-    this.#index.append(before, pages, { pages: count, checksum: this.#checksum }, PAGE_BYTES);
+    this.#index.append(
+      before,
+      pages,
+      { pages: count, commits: before.commits + 1, checksum: this.#checksum },
+      PAGE_BYTES,
+    );
     this.#note(pages, before.frames + 1);
     this.#seen = this.#index.read();
   }
@@ -283,6 +345,8 @@ export class PageFile {
 
   /** Records that the whole WAL is checkpointed. SQLite may overwrite it from now on. */
   checkpointed(): void {
+    // A power failure must not leave the beginning of the WAL, whose older pages another program would checkpoint again.
+    fsyncSync(this.#wal);
     this.#sums.record(this.#frames.keys(), this.count);
     this.#frames.clear();
     this.#follow(this.#index.read());
@@ -293,7 +357,11 @@ export class PageFile {
   #follow(state: WalState): number {
     if (!state.salt.equals(this.#seen.salt) || state.frames < this.#seen.frames) {
       // These pages have reached the file without their checksums, and perhaps without being committed.
-      if (this.#frames.size > 0) throw new DamagedFile('another program has checkpointed the database');
+      if (this.#frames.size > 0 || this.isHiding) {
+        // Its absence tells the next process that the disk is not the cause.
+        rmSync(`${this.#path}-wal`, { force: true });
+        throw new DamagedFile('another program has checkpointed the database');
+      }
       this.#checkpointed = 0;
       this.#seen = { ...state, frames: 0, pages: this.#seen.pages };
     }
@@ -327,7 +395,8 @@ export class PageFile {
       const frame = together.subarray(slot * FRAME_BYTES, (slot + 1) * FRAME_BYTES);
       frame.writeUInt32BE(page, 0);
       frame.writeUInt32BE(left === 0 ? count : 0, 4);
-      this.#seen.salt.copy(frame, 8);
+      this.#seen.salt.copy(frame, SALT_AT);
+      if (page === BARRIER_PAGE) frame.writeInt32BE(~frame.readInt32BE(SALT_AT), SALT_AT);
       content.copy(frame, FRAME_HEADER_BYTES);
       this.#checksum = addToChecksum(this.#checksum, frame.subarray(0, 8));
       this.#checksum = addToChecksum(this.#checksum, frame.subarray(FRAME_HEADER_BYTES));

@@ -15,8 +15,11 @@ import { writeWhole } from '../../../disk/node/write-whole.js';
 const SUM_BYTES = 4;
 /** The number of pages per read when a whole file is verified. */
 const PAGES_AT_ONCE = 256;
-/** A file without checksums gets them at once up to this size. In a larger one, each page gets its own when it changes. */
-const SUMMED_BYTES_MAX = 256 * 1024 * 1024;
+/**
+ * Up to this size, a file is verified whenever it is opened, and gets missing checksums at once. In a larger one, each page
+ * gets its own when it changes.
+ */
+export const SUMMED_BYTES_MAX = 256 * 1024 * 1024;
 
 /** Call it when a database file is replaced. */
 export function removeSums(path: string): void {

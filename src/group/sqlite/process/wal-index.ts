@@ -76,7 +76,7 @@ export class WalIndex {
   append(
     before: WalState,
     numbers: readonly number[],
-    after: Pick<WalState, 'pages' | 'checksum'>,
+    after: Pick<WalState, 'pages' | 'commits' | 'checksum'>,
     pageBytes: number,
   ): void {
     // SQLite has appended frames or restarted the WAL meanwhile.
@@ -88,7 +88,7 @@ export class WalIndex {
     readSync(this.#file, header, 0, HEADER_BYTES, 0);
     const words = wordsOf(header);
     words[0] = VERSION;
-    words[2] = (words[2] as number) + 1;
+    words[2] = after.commits;
     header[12] = 1;
     header[13] = isBigEndian() ? 1 : 0;
     new Uint16Array(header.buffer, header.byteOffset + 14, 1)[0] = (pageBytes & 0xff00) | (pageBytes >>> 16);

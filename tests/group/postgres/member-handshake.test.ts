@@ -23,7 +23,7 @@ test.for([
   ['the same secret', 'one', 'one', true],
   ['different secrets', 'one', 'other', false],
   ['no secret at the member', undefined, 'one', false],
-  ['no secret yet in the group', undefined, undefined, true],
+  ['no secret yet in the group', undefined, undefined, false],
 ])('a handshake with %s', async ([, memberSecret, primarySecret, isAccepted]) => {
   expect(await handshake(memberSecret, primarySecret)).toEqual([isAccepted, isAccepted]);
 });

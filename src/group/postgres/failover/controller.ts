@@ -5,7 +5,6 @@ import type { Group, GroupView, MemberState } from './ports.js';
 import {
   adopt,
   areVotersSettled,
-  FAILOVER_VERSION,
   type PrimaryRecord,
   quorumOf,
   type StoredRecord,
@@ -249,20 +248,13 @@ export class FailoverController {
     });
   }
 
-  /** Creates the secret once all members can use one, and replaces it when a member that knows it has left. */
+  /** Creates the secret if the record has none, and replaces it when a member that knows it has left. */
   #renewSecret(view: GroupView, record: StoredRecord): PrimaryRecord | null {
     const { secret, secretHolders = [] } = record;
     const { members } = view;
-    const isOld = (number: number): boolean => {
-      const { state } = this.#peer(number);
-      return state === undefined || (state !== null && (state.version ?? 1) < FAILOVER_VERSION);
-    };
-    const isDue =
-      secret === undefined ? !members.some(isOld) : secretHolders.some((number) => !members.includes(number));
-    if (isDue) return { ...record, ...this.#newSecret(view) };
-    if (secret === undefined)
-      this.problem ??= 'members do not authenticate each other until all of them are upgraded and running';
-    const hasJoined = secret !== undefined && members.some((number) => !secretHolders.includes(number));
+    if (secret === undefined || secretHolders.some((number) => !members.includes(number)))
+      return { ...record, ...this.#newSecret(view) };
+    const hasJoined = members.some((number) => !secretHolders.includes(number));
     return hasJoined ? { ...record, secretHolders: members } : null;
   }
 

@@ -45,7 +45,7 @@ export interface PrimaryRecord {
   readonly generation?: number | undefined;
   /** The member whose data directory this generation starts from, until the generation is established. */
   readonly adopter?: number | undefined;
-  /** Authenticates members to each other. Absent while a member of version 1 remains. */
+  /** Authenticates members to each other. The controller adds it to a record of version 1. */
   readonly secret?: string | undefined;
   /** The members that may know the secret. It is replaced when one of them leaves. */
   readonly secretHolders?: readonly number[] | undefined;

@@ -11,7 +11,7 @@ import { type MemberRequest, writeMemberRequest } from './messages.js';
  *   member  → primary   the member's proof
  *   primary → member    Y or N
  *
- * A group without a secret, which still has a member of an earlier version, answers the request with Y or N.
+ * Until the group has a secret, the primary answers every request with N.
  */
 
 const [ACCEPTED, REFUSED, CHALLENGE] = [Buffer.from('Y'), Buffer.from('N'), Buffer.from('C')];
@@ -42,8 +42,7 @@ export async function authenticateMember(
   request: MemberRequest,
   secret: string | undefined,
 ): Promise<boolean> {
-  if (secret === undefined) return true;
-  if (typeof request.nonce !== 'string') return false;
+  if (secret === undefined || typeof request.nonce !== 'string') return false;
   const nonce = randomBytes(NONCE_BYTES);
   socket.write(Buffer.concat([CHALLENGE, nonce, proofOf('primary', secret, request, nonce)]));
   const proof = await readBytes(socket, PROOF_BYTES);

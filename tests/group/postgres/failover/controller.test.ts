@@ -77,3 +77,9 @@ test.for([
 test('after a rescue, the most WAL wins despite a fault', () => {
   expect(decision(vacant([1, 2, 3], { group: 'former' }), [full(90), at(3, 80), at(3, 70)]).primary).toBe(1);
 });
+
+test('a record without a secret gets one although members are silent, and one with a secret keeps it', () => {
+  const states = [at(3, 90), null, null];
+  expect(decision(vacant([1, 2, 3], { secret: undefined }), states).secret).toMatch(/^[0-9a-f]{64}$/);
+  expect(decision(vacant([1, 2, 3]), states)).toBeNull();
+});

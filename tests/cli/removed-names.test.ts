@@ -17,7 +17,7 @@ test.each([
 
 test('a recursive watch of all keys of a group works, and a removed option is refused', async () => {
   await using replica = await openReplica({ id: 'a', listen: '127.0.0.1:0', group: 'g' });
-  await using client = await connect({ endpoints: [replica.address] });
+  await using client = await connect({ endpoints: [`127.0.0.1:${replica.address.port}`] });
   await client.initGroup();
   const { keys, tree } = replica.group;
   await using watch = keys.watch('', { recursive: true });

@@ -1,3 +1,4 @@
+import { askSupportedFleet } from '../../client/ask-fleet.js';
 import { randomBytes } from 'node:crypto';
 import type { Address } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
@@ -38,19 +39,29 @@ export interface Reasons {
 export class ErasingReplica {
   readonly #connection: Connected['connection'];
   readonly #carrier: Connected['carrier'];
+  readonly #direct: Connected['direct'];
   readonly #request: ClientRequest;
   readonly #selection: Selection;
 
   /** `address` is that of the carrier. */
-  constructor({ connection, carrier }: Connected, address: Address, request: ClientRequest, selection: Selection) {
+  constructor({ connection, carrier, direct }: Connected, address: Address, request: ClientRequest, selection: Selection) {
     this.#connection = connection;
     this.#carrier = carrier;
+    this.#direct = direct;
     this.#request = { ...request, at: [address] };
     this.#selection = selection;
   }
 
   status(): Promise<Status> {
     return promised((done) => this.#connection.status(this.#request.timeoutMs, done));
+  }
+
+  /** Refuses an earlier release. A restricted replica, or one behind a link, shows its age only in the reply to `find`. */
+  async checkRelease(id: string): Promise<void> {
+    if (this.#direct === null) return;
+    await askSupportedFleet(this.#direct, id, this.#request.timeoutMs).catch((thrown) => {
+      if (toBaristaError(thrown).code === 'ERR_VERSION_MISMATCH') throw thrown;
+    });
   }
 
   async find({ removesContent = false } = {}): Promise<Found> {

@@ -32,8 +32,7 @@ export class Admission {
     const refusal = current.replica.refusalOf(request);
     const asked = `${peer} ${request.to}`;
     if (refusal === null) {
-      // The notices of a replica whose release is too old pass, and its pulls do not.
-      if (!('fresh' in request) || this.#refused.get(asked) !== 'ERR_VERSION_MISMATCH') this.#refused.delete(asked);
+      this.#refused.delete(asked);
       const paused = 'paused' in request ? null : this.#parts.limits?.refusalOf(peer);
       return paused?.told(paused.message) ?? neighbours.linkTo(peer);
     }

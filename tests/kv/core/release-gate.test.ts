@@ -64,6 +64,19 @@ describe('a replica of a release before 0.8.0', () => {
     expect(office.replica.gate.refusals).toEqual([]);
   });
 
+  test('is asked for one write only, and its notices cause no pull', () => {
+    const [office, van] = cluster({ office: EDITION, van: 6 });
+    for (const key of ['a', 'b', 'c']) van.put(key);
+    const notice = { terms: office.replica.terms, from: van.replica.origin, to: 'office', fresh: van.replica.seen() };
+    const sent = () => van.replica.serve(office.replica.nextPull('van', LIMITS), 0).writes.length;
+    office.pull(van);
+    expect([sent(), office.replica.refusalOf(notice)?.code]).toEqual([1, 'ERR_VERSION_MISMATCH']);
+
+    van.edition = EDITION_MIN;
+    van.pull(office);
+    expect([sent(), office.replica.refusalOf(notice)]).toEqual([3, null]);
+  });
+
   test('is named also if it is no member, and has only called', () => {
     const [office, stranger] = [member('office'), member('stranger', 6)];
     stranger.pull(office);

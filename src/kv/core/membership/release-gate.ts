@@ -95,6 +95,12 @@ export class ReleaseGate {
     return refusalOf(origin, edition);
   }
 
+  /** The refusal of the peer's last request or batch; null if that has passed. */
+  lastRefusal(peer: ReplicaId): Refused | null {
+    const known = this.#known.get(peer);
+    return known?.refusedAt === undefined ? null : refusalOf(known.origin, known.edition);
+  }
+
   /** Records the editions of distant members. An attestation may be older than an upgrade, so it lowers none. */
   hear({ attestations }: Report): void {
     for (const { origin, edition = 1 } of attestations) {

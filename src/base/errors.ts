@@ -1,4 +1,5 @@
 import { CATALOGUE, REASONS } from './error-catalogue.js';
+import { hidePasswords } from './passwords.js';
 
 export type ErrorCode = keyof typeof CATALOGUE;
 
@@ -37,7 +38,8 @@ export class BaristaError extends Error {
   constructor(code: Exclude<ErrorCode, SeveralCauses>, message: string, details?: ErrorDetails);
   constructor(code: SeveralCauses, message: string, details: ErrorDetails & { readonly advice: string });
   constructor(code: ErrorCode, message: string, { advice, reason, ...options }: ErrorDetails = {}) {
-    super(message, options);
+    // Messages repeat what a user has typed, and end up in logs.
+    super(hidePasswords(message), options);
     this.code = code;
     if (reason !== undefined) this.reason = reason;
     this.#advice = advice;

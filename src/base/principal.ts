@@ -21,6 +21,8 @@ export interface Grants {
   readonly writeDatabases?: readonly string[];
   readonly readSubtrees?: readonly string[];
   readonly writeSubtrees?: readonly string[];
+  /** True if a prefix covers no database. Grants of release 0.8.0 and earlier lack it, and keep their meaning. */
+  readonly exactDatabases?: boolean;
 }
 
 export const ANYBODY: Principal = { kind: 'anybody' };

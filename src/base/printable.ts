@@ -1,4 +1,5 @@
 import { formatInteger } from './checks.js';
+import { hidePasswords } from './passwords.js';
 
 // C0, DEL, C1, and the two Unicode separators that some programs treat as line breaks.
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what is escaped
@@ -28,7 +29,8 @@ export function printable(text: string): string {
 const QUOTED_MAX = 60;
 
 /** Quotes and truncates user input for a message. */
-export function quoted(word: string): string {
+export function quoted(input: string): string {
+  const word = hidePasswords(input);
   return printable(JSON.stringify(word.length > QUOTED_MAX ? `${word.slice(0, QUOTED_MAX)}…` : word));
 }
 

@@ -1,6 +1,6 @@
 import { BaristaError, toBaristaError } from '../base/errors.js';
-import { isOutdated, RELEASE_MIN } from '../base/release.js';
 import { type Done, promised } from '../base/outcome.js';
+import { isOutdated, RELEASE_MIN } from '../base/release.js';
 import type { ReplicaConnection } from '../rpc/client.js';
 import type { FleetMember, FleetReply } from '../rpc/fleet.js';
 

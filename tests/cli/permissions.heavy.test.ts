@@ -58,7 +58,6 @@ test('exact permissions are validated, listed, and kept when only the token chan
     writeDatabases: ['shop'],
     readSubtrees: ['/config'],
   });
-  expect((await barista('user add ben --read --write order/')).error).toContain('covers all keys');
 });
 
 test('only the CA and current admins list users', async () => {

@@ -37,7 +37,19 @@ const SAMPLES = [
     'put k',
     'get k',
   ],
-  ...['h:1', 'h:2', 'a=h:1', 'b=h:2', 'crash', 'cut', 'loss', 'read-your-writes', 'monotonic-reads'],
+  ...[
+    '10.0.0.0/8',
+    '10.1.0.0/16',
+    'h:1',
+    'h:2',
+    'a=h:1',
+    'b=h:2',
+    'crash',
+    'cut',
+    'loss',
+    'read-your-writes',
+    'monotonic-reads',
+  ],
   ...['a=20kB', 'b=30kB', '20kB', '30kB'],
 ];
 
@@ -110,11 +122,10 @@ describe.each(program.commands.filter(({ options }) => options.length > 0).map((
 
 test.each([
   ['hub', '--archive a/,b/ --archive b/ --archive c/', { archive: ['a/', 'b/', 'c/'] }, 0],
-  ['hub', '--prefixes= --prefixes a/', { prefixes: ['a/'] }, 1],
+  ['hub', '--archive= --archive a/', { archive: ['a/'] }, 1],
   ['hub', '--archive a/ --no-archive', { archive: false }, 1],
   ['hub', '--archive a/ --no-archive --archive b/', { archive: ['b/'] }, 2],
   ['sim', '--faults all --faults crash', { faults: ['crash'] }, 1],
-  ['sim', '--history a --record b', { record: 'b' }, 1],
   ['put', '--replication-timeout 1s --replication-timeout 2s', { replicationTimeout: 2_000 }, 1],
   ['certs', '--replicas a --replicas a', { replicas: ['a'] }, 0],
 ])('barista %s %s', async (name, words, values, count) => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { blocksOf, pageOf, runAsPrinted } from '../support/as-printed.js';
 
-/* The commands of docs/operate/backup.md as they are printed, with real servers, after access was revoked. */
+/* The commands of docs/operate/backup.md as they are printed, with real servers, after access was revoked and the CA's list of that is lost. */
 
 const blockOf = (title) =>
   blocksOf(
@@ -34,7 +34,7 @@ until as cart get price --at 127.0.0.1:7073; do sleep 0.2; done
 ca limit kiosk --revoke
 ca limit cart --revoke
 ca user remove bob
-kill $depot; wait $depot; rm -r depot
+kill $depot; wait $depot; rm -r depot certs/revocations.txt
 as kiosk put price 0 --at 127.0.0.1:7072
 as cart put price 1 --at 127.0.0.1:7073
 `;
@@ -49,6 +49,7 @@ grep -c '^link ' private.status # → 0
 
 /** The till has no link to the depot, so it knows only what it was restored with. */
 const AFTER = `
+rm certs/revocations.txt
 start_depot
 serve till 7071 &
 for port in 7070 7071; do until as depot status --at 127.0.0.1:$port; do sleep 0.2; done; done

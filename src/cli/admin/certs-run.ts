@@ -4,6 +4,7 @@ import { refuseReservedName } from '../../base/principal.js';
 import { flushName } from '../../disk/node/flush-output.js';
 import { addToFolder, initFolder, type Member } from '../../net/tls/authority.js';
 import { fileNameOf } from '../../net/tls/folder.js';
+import { linesForKey, REVOCATIONS_FILE } from '../../server/access/revocations-file.js';
 import { barista } from '../../server/greeting.js';
 import type { CertsRequest } from './certs-command.js';
 
@@ -22,7 +23,8 @@ export function makeCertificates({ folder, cluster, members, days }: CertsReques
   const pathOf = ({ kind, name }: Member): string => shellWord(join(folder, `${fileNameOf(kind, name)}.crt`));
   for (const { kind, name } of members) if (kind === 'user') refuseReservedName(name);
   if (cluster !== null) initFolder(folder, cluster, members, days);
-  const own = cluster ?? addToFolder(folder, members[0] as Member, days);
+  const revocations = cluster === null && members[0]?.kind === 'replica' ? linesForKey(folder) : null;
+  const own = cluster ?? addToFolder(folder, members[0] as Member, days, revocations?.text);
   flushFolder(folder);
   const [replica] = members.filter(({ kind }) => kind === 'replica');
   const [user] = members.filter(({ kind }) => kind === 'user');
@@ -36,6 +38,9 @@ export function makeCertificates({ folder, cluster, members, days }: CertsReques
     ...(cluster === null
       ? []
       : ['', 'Store ca.key offline: anyone who has it can issue certificates. Every replica and user needs ca.crt.']),
+    ...(revocations?.isComplete === false
+      ? ['', `Also copy ${REVOCATIONS_FILE} to that replica: its key file has room for only some revocations.`]
+      : []),
     '',
     'Next steps:',
     ...(replica === undefined

@@ -1,9 +1,9 @@
-import { askSupportedFleet } from '../../client/ask-fleet.js';
 import { randomBytes } from 'node:crypto';
 import type { Address } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';
+import { askSupportedFleet } from '../../client/ask-fleet.js';
 import type { Connected } from '../../client/connect-all.js';
 import { CONFLICTS_PAGE } from '../../client/session/limits.js';
 import { type AskConflicts, pagesOf } from '../../client/session/session-conflicts.js';
@@ -44,7 +44,12 @@ export class ErasingReplica {
   readonly #selection: Selection;
 
   /** `address` is that of the carrier. */
-  constructor({ connection, carrier, direct }: Connected, address: Address, request: ClientRequest, selection: Selection) {
+  constructor(
+    { connection, carrier, direct }: Connected,
+    address: Address,
+    request: ClientRequest,
+    selection: Selection,
+  ) {
     this.#connection = connection;
     this.#carrier = carrier;
     this.#direct = direct;

@@ -32,6 +32,7 @@ import {
   listRecords,
 } from '../../server/access/manage-permissions.js';
 import { describeGrants, isEmpty, keyOf, partsOfValue, readRecord } from '../../server/access/record.js';
+import { linesForKey } from '../../server/access/revocations-file.js';
 import { barista } from '../../server/greeting.js';
 import { type Invitation, invitationText } from '../../server/invitation/file.js';
 import type { ClientRequest } from '../kv/client-request.js';
@@ -39,6 +40,7 @@ import { withReplica } from '../kv/connections.js';
 import type { Peer } from '../option-values.js';
 import { printMessage } from '../print-message.js';
 import { shellWord } from './certs-run.js';
+import { updateAuthority } from './keep-revocations.js';
 import { statusForAuthority, warnOfUnenforced } from './known-replicas.js';
 
 export interface InviteTask {
@@ -83,6 +85,8 @@ async function invite(
   // The restriction comes first, so that the file is never valid without it.
   const restrictions = await restrict(replica, timeoutMs, task, tls);
   const records = new Map([...restrictions, ...(await replacementRecords(authority, replica, timeoutMs))]);
+  // The asked replica may have been restored, and know less than the CA's directory.
+  const kept = linesForKey(task.authority, records).text;
   const holder = { kind: 'replica', name: id } as const;
   const { certificate, key } = issue(
     clusterOf(authority),
@@ -97,7 +101,7 @@ async function invite(
     ...loadCredentials(tls).authorities,
   ];
   const authorities = [...new Map(trusted.map((one) => [one.fingerprint256, one])).values()];
-  writeSecret(out, invitationText({ ...invited, records }, { certificate, key, authorities }));
+  writeSecret(out, invitationText({ ...invited, records }, { certificate, key, authorities }) + kept);
   try {
     saveIssued(task.authority, authority, id, certificate, task.replaces ? 'replacement' : 'invitation');
   } catch (thrown) {
@@ -113,6 +117,7 @@ async function invite(
     }
     printMessage(`only ${task.authority} has the new certificate, so renew it from there: ${messageOf(thrown)}`);
   });
+  await updateAuthority(task.authority, replica, timeoutMs);
   if (task.replaces) {
     const doubt = earlier.length > 0 ? '' : '. This CA has no record of any, so check the ID';
     printMessage(`revoked the earlier keys of replica ${id}, at each replica as soon as it syncs${doubt}`);

@@ -3,6 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import { refuseReservedName } from '../../base/principal.js';
 import { databaseNameError } from '../../group/machine/database-name.js';
 import { wrongPath } from '../../group/machine/tree-path.js';
+import { notEmpty } from '../empty-options.js';
 import { HELP_LAYOUT } from '../help.js';
 import { addCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
@@ -23,9 +24,10 @@ change at a replica that did not know of it.
 Permissions are signed with the CA key and replicate like writes, so any replica
 accepts them and none can forge them. The key stays on this machine.
 
---read and --write each take their own prefix, and cover all keys without one. A
-prefix also covers the group keys, tree paths and database names that start with
-it. The -database and -tree options name exactly one database or subtree.
+--read and --write each take their own prefix. A prefix also covers the group
+keys and tree paths that start with it, but no database. Without a prefix they
+cover everything; beside a prefix, say that with --read-all or --write-all. The
+-database and -tree options name exactly one database or subtree.
 
 reissue signs the permissions of all users and replicas, or of NAME, with a new
 CA. Tokens stay valid. --tls-ca must contain both the old CA and the new one.
@@ -37,7 +39,8 @@ replica, or only those named NAME: kind, name and permissions. With --json:
    "expires": number | null, "note": string | null}
 "expires" is in Unix milliseconds, and the prefix "" covers all keys. Where they
 apply, there are also "readDatabases", "writeDatabases", "readSubtrees",
-"writeSubtrees" and "trusted": false.
+"writeSubtrees", "trusted": false, and "prefixesCoverDatabases": true for a
+grant from release 0.8.0 or earlier.
 ${PRINTING_HELP}
 Examples:
   barista user add ann --read order/ --write order/ --authority certs \\
@@ -69,6 +72,9 @@ Examples:
   barista limit till-3 --accept --authority certs --at 127.0.0.1:7070
   barista limit till-3 --lift --authority certs --at 127.0.0.1:7070`;
 
+/** Stands for an option without a value. No argument can contain this character. */
+const NO_PREFIX = '\0';
+
 const collected = (text: string, before: readonly string[] = []): readonly string[] => [...before, text];
 
 /** Adds the commands that manage the permissions of users and replicas. */
@@ -81,6 +87,8 @@ export function addPermissionCommands(program: Command, run: Run): void {
     .addOption(authorityOption())
     .addOption(roleOption('read', 'allow reading keys that start with PREFIX (default: all keys); may be repeated'))
     .addOption(roleOption('write', 'like the previous option, but allow writing'))
+    .option('--read-all', 'allow reading all keys and databases')
+    .option('--write-all', 'like the previous option, but allow writing')
     .addOption(exactOption('--read-database <name>', 'allow querying this SQL database', databaseName))
     .addOption(
       exactOption('--write-database <name>', 'allow querying, changing and dropping this SQL database', databaseName),
@@ -105,12 +113,14 @@ export function addPermissionCommands(program: Command, run: Run): void {
     // The descriptions already say that an option without a prefix covers all keys.
     .configureHelp({
       ...HELP_LAYOUT,
-      optionDescription: (option) => new Help().optionDescription(option).replace(' (preset: "")', ''),
+      optionDescription: (option) => new Help().optionDescription(option).replace(/ \(preset: .*\)/, ''),
     });
   onAction<readonly [(typeof SUBCOMMANDS)[number], string?]>(user, 'first', run, ([subcommand, name], options) => {
     rejectInapplicableOptions(user, subcommand, {
       read: ['add', 'change'],
       write: ['add', 'change'],
+      readAll: ['add', 'change'],
+      writeAll: ['add', 'change'],
       readDatabase: ['add', 'change'],
       writeDatabase: ['add', 'change'],
       readTree: ['add', 'change'],
@@ -157,8 +167,8 @@ export function addPermissionCommands(program: Command, run: Run): void {
     if (subcommand === 'remove')
       return handledBy(async () => (await import('./permission-run.js')).handleUser, { ...change, subcommand });
     if (subcommand === 'add') refuseReservedName(name);
-    const { read, write, replicate, admin, readDatabase, writeDatabase, readTree, writeTree } = options as GrantFlags;
-    const grants = { read, write, replicate, admin, readDatabase, writeDatabase, readTree, writeTree };
+    const { replicate, admin, readDatabase, writeDatabase, readTree, writeTree } = options as GrantFlags;
+    const grants = { ...prefixesIn(options), replicate, admin, readDatabase, writeDatabase, readTree, writeTree };
     const isNamed = Object.values(grants).some((role) => role !== undefined);
     if (subcommand === 'add' && !isNamed) {
       const advice = 'Specify at least one: --read, --write PREFIX, --write-database NAME, --admin, --replicate.';
@@ -215,7 +225,9 @@ export function addPermissionCommands(program: Command, run: Run): void {
 }
 
 export function prefixesOption(help: string): Option {
-  return new RepeatedOption('--to <prefix>', help).argParser(collected);
+  return new RepeatedOption('--to <prefix>', help).argParser((text, before?: readonly string[]) =>
+    collected(notEmpty(text), before),
+  );
 }
 
 export function authorityOption(): Option {
@@ -237,7 +249,20 @@ export function waitMsOf({ wait, replicationTimeout }: Readonly<Record<string, u
 }
 
 function roleOption(role: string, help: string): Option {
-  return new RepeatedOption(`--${role} [prefix]`, help).preset('').argParser(collected);
+  return new RepeatedOption(`--${role} [prefix]`, help)
+    .preset(NO_PREFIX)
+    .argParser((text, before?: readonly string[]) => collected(text === NO_PREFIX ? '' : notEmpty(text), before));
+}
+
+/** The prefixes to read and to write. An option without one, beside one with one, has probably lost it to an unset variable. */
+function prefixesIn(options: Readonly<Record<string, unknown>>): Pick<GrantFlags, 'read' | 'write'> {
+  const { read, write } = options as GrantFlags;
+  const role = read?.includes('') === true ? 'read' : write?.includes('') === true ? 'write' : null;
+  if (role !== null && [...(read ?? []), ...(write ?? [])].some((prefix) => prefix !== '')) {
+    const advice = `Nothing was changed. Give --${role} a prefix of its own, or use --${role}-all for all keys.`;
+    throw new BaristaError('ERR_OPTION', `--${role} has no prefix, and would cover all keys`, { advice });
+  }
+  return { read: options['readAll'] === true ? [''] : read, write: options['writeAll'] === true ? [''] : write };
 }
 
 function exactOption(flags: string, help: string, parse: (text: string) => string): Option {

@@ -13,12 +13,14 @@ import {
   listRecords,
   reissue,
 } from '../../server/access/manage-permissions.js';
-import { describeGrants, type Grants, isEmpty } from '../../server/access/record.js';
+import { describeGrants, type Grants, isEmpty, RESERVED } from '../../server/access/record.js';
+import { revocationsIn } from '../../server/access/revocations-file.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { withAny } from '../kv/connections.js';
 import { printMessage } from '../print-message.js';
 import { showLines } from '../standard-streams.js';
 import { cutOffWarning, neighboursFrom, type PrefixesOf } from './cut-off.js';
+import { updateAuthority } from './keep-revocations.js';
 import { acceptWrites, awaitChange } from './permission-waits.js';
 import {
   membershipWarning,
@@ -50,9 +52,6 @@ async function manageUsers(
   const grants = task.grants === null ? null : grantsOf(task.grants);
   const { record, token, stamp } = await changeUser(replica, timeoutMs, { ...task, grants }, tls);
   printMessage(`permissions of user ${shown}: ${describeGrants(record)}`);
-  if (task.grants?.read?.includes('') === true && task.grants.write?.includes('') === false) {
-    printMessage('--read without a prefix covers all keys; to restrict it, repeat the prefix after --read');
-  }
   if (token !== null) printMessage('the token is shown only once; save it in a file for --token-file:');
   return { lines: token === null ? [] : [token], stamp };
 }
@@ -69,6 +68,7 @@ function grantsOf({ read = [], write = [], replicate, admin, ...exact }: GrantFl
   return {
     read,
     write,
+    ...([...read, ...write].some((prefix) => prefix !== '') && { exactDatabases: true }),
     replicate: replicate === true ? [''] : [],
     admin: admin === true ? [''] : [],
     ...Object.fromEntries(Object.entries(named).filter(([, names]) => names.length > 0)),
@@ -82,7 +82,17 @@ function asLine({ record, isTrusted }: StoredRecord): string {
 }
 
 function asJson({ record: { kind, name, grants, expires, note }, isTrusted }: StoredRecord): string {
-  return JSON.stringify({ kind, name, ...grants, expires, note, ...(isTrusted ? {} : { trusted: false }) });
+  const { exactDatabases, ...shown } = grants;
+  const isWide = exactDatabases !== true && [...grants.read, ...grants.write].some((prefix) => prefix !== '');
+  return JSON.stringify({
+    kind,
+    name,
+    ...shown,
+    ...(isWide && { prefixesCoverDatabases: true }),
+    expires,
+    note,
+    ...(isTrusted ? {} : { trusted: false }),
+  });
 }
 
 export async function handleUser(request: ClientRequest, task: UserTask): Promise<number> {
@@ -91,6 +101,7 @@ export async function handleUser(request: ClientRequest, task: UserTask): Promis
   const change = (replica: ReplicaConnection) => manageUsers(replica, timeoutMs, task, tls);
   return changeAtAny({ ...request, tls }, change, async (replica, { lines, stamp }) => {
     await showLines(lines);
+    if (task.subcommand !== 'list') await updateAuthority(task.authority, replica, timeoutMs);
     // The change is made, so a replica that has stopped since does not fail the command.
     if (task.subcommand !== 'list') warn(unlinkedMembersWarning(await survey(request, task).catch(() => UNSEEN)));
     if (stamp === undefined || !('waitMs' in task)) return;
@@ -103,13 +114,18 @@ export async function handleLimit(request: ClientRequest, task: LimitTask): Prom
   const { timeoutMs } = request;
   const surroundings = await survey(request, task);
   warn(membershipWarning(surroundings, task.replica, task.prefixes));
-  const unknown = unknownIdWarning(surroundings, task.replica);
+  // A replica that only the CA's directory has revoked cannot have joined.
+  const isKept = revocationsIn(task.authority)
+    .keys()
+    .some((key) => key.startsWith(`${RESERVED}replica/${task.replica}/`));
+  const unknown = isKept ? null : unknownIdWarning(surroundings, task.replica);
   const tls = credentialsOf(task, request.tls);
   const change = async (replica: ReplicaConnection) => {
     const limits = await limitsAt(replica, timeoutMs, tls);
     return { limits, ...(await limitReplica(replica, timeoutMs, task, tls, unknown, printMessage)) };
   };
   return changeAtAny({ ...request, tls }, change, async (replica, { limits, stamp }) => {
+    await updateAuthority(task.authority, replica, timeoutMs);
     warn(unlinkedMembersWarning(surroundings));
     const neighbours = await neighboursFrom(request.at, secureDialer(credentialsOf(task, request.tls, 'replica')));
     const before: PrefixesOf = (id) => limits.get(id) ?? [''];

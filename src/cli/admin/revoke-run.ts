@@ -19,6 +19,7 @@ import type { ClientRequest } from '../kv/client-request.js';
 import { withReplica } from '../kv/connections.js';
 import { printMessage } from '../print-message.js';
 import { showLines } from '../standard-streams.js';
+import { updateAuthority } from './keep-revocations.js';
 import { statusForAuthority, warnOfUnenforced } from './known-replicas.js';
 
 export interface RevokeTask {
@@ -54,6 +55,7 @@ export async function handleRevoke(request: ClientRequest, task: RevokeTask): Pr
       });
 
     await publish(replica, timeoutMs, authority, id, kept, keys.slice(0, position).map(hashOfKey));
+    await updateAuthority(task.authority, replica, timeoutMs);
     await showLines(keys.map((one, at) => `${at < position ? 'revoked' : 'kept'} ${printable(id)} ${describe(one)}`));
     if (chosen === null && position < keys.length - 1)
       printMessage('the later invitations were made without --replace. If one of them is in use, name it with --keep');

@@ -138,8 +138,8 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
     .option('--feeds <names>', 'for add: the feeds that the site receives (default: "all")', names)
     .option(
       '--prefixes <prefixes>',
-      'for add: send only the keys with these prefixes, separated by commas; "" for all keys',
-      prefixes,
+      'for add: send only the keys with these prefixes, separated by commas; "*" for all keys',
+      sentPrefixes,
     )
     .option(
       '--archive <prefixes>',
@@ -214,6 +214,11 @@ function prefixes(text: string): readonly string[] {
   const all = [...new Set(text.split(','))];
   if (all.length > 1 && all.includes('')) throw new InvalidArgumentError('An empty prefix would match all keys.');
   return all;
+}
+
+function sentPrefixes(text: string): readonly string[] {
+  if (text === '') throw new InvalidArgumentError('An empty prefix would send all keys. For that, use "*".');
+  return text === '*' ? [''] : prefixes(text);
 }
 
 function erasedPrefixes(text: string, before: readonly string[] = []): readonly string[] {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import { fileError, newFileError } from '../../base/file-error.js';
 import { isRoot, renewalsFirst } from './chain.js';
-import { chainFrom, FILE_BYTES_MAX } from './credentials.js';
+import { chainFrom, FILE_BYTES_MAX, pemOf } from './credentials.js';
 import { timeText } from './expiry.js';
 import { AUTHORITY, fileNameOf, isFolder } from './folder.js';
 import { type Holder, type Issued, issue } from './issue.js';
@@ -31,13 +31,18 @@ export function initFolder(folder: string, cluster: string, members: readonly Me
   writeAll(folder, [[AUTHORITY, authority], ...issued]);
 }
 
-/** Adds a member's certificate to a directory with a CA. Returns the CA's cluster name. */
-export function addToFolder(folder: string, member: Member, days: number): string {
+/** Adds a member's certificate to a directory with a CA. Returns the CA's cluster name. `preamble` precedes the key in its file. */
+export function addToFolder(folder: string, member: Member, days: number, preamble = ''): string {
   const authority = authorityIn(folder);
   const { cluster } = subjectOf(authority.certificate);
   if (cluster === null)
     throw new BaristaError('ERR_OPTION', `the subject of ${folder}/${AUTHORITY}.crt has no cluster name (O)`);
-  writeAll(folder, [[nameOf(member), issue(cluster, member, endOf(days), authority)]], authority.intermediates);
+  writeAll(
+    folder,
+    [[nameOf(member), issue(cluster, member, endOf(days), authority)]],
+    authority.intermediates,
+    preamble,
+  );
   return cluster;
 }
 
@@ -91,9 +96,10 @@ function writeAll(
   folder: string,
   all: readonly (readonly [name: string, issued: Issued])[],
   intermediates: readonly X509Certificate[] = [],
+  preamble = '',
 ): void {
   const files = all.flatMap(([name, { certificate, key }]) => [
-    { path: join(folder, `${name}.key`), text: key.export({ type: 'pkcs8', format: 'pem' }).toString(), mode: 0o600 },
+    { path: join(folder, `${name}.key`), text: preamble + pemOf(key), mode: 0o600 },
     { path: join(folder, `${name}.crt`), text: [certificate, ...intermediates].join(''), mode: 0o644 },
   ]);
   const there = files.find(({ path }) => existsSync(path));

@@ -117,13 +117,18 @@ function contextOf(pem: Credentials['pem'], own: X509Certificate | null): Secure
 
 function checkTexts(options: TlsOptions): void {
   for (const [name, value] of Object.entries(options)) {
+    if (value === '')
+      throw wrong(
+        `the option ${name} is empty, as if a variable were unset`,
+        name === 'key' || name === 'cert' ? name : 'ca',
+      );
     if (typeof value === 'string' || value === undefined) continue;
     throw wrong(`${name} must be a file path or a PEM string, not ${value === null ? value : typeof value}`, 'ca');
   }
 }
 
 /** The `key` option, or the key file next to the certificate. */
-function keyFileOf({ cert, key }: TlsOptions): string | undefined {
+export function keyFileOf({ cert, key }: TlsOptions): string | undefined {
   if (key !== undefined || cert === undefined || isPem(cert)) return key;
   const sibling = `${cert.replace(/\.(?:crt|cer|pem|der)$/i, '')}.key`;
   return existsSync(sibling) ? sibling : undefined;

@@ -29,7 +29,7 @@ export function readPem(bytes: Buffer, file: string): PemFile {
   const keys: KeyObject[] = [];
   const others: string[] = [];
   let invitation: Buffer | undefined;
-  for (const [, label = '', content = ''] of textOf(bytes).matchAll(BLOCK)) {
+  for (const [, label = '', content = ''] of textOfFile(bytes).matchAll(BLOCK)) {
     try {
       if (/^(?:X509 |TRUSTED )?CERTIFICATE$/.test(label)) certificates.push(new X509Certificate(block(label, content)));
       else if (label === 'ENCRYPTED PRIVATE KEY' || content.includes('ENCRYPTED')) throw encrypted(file);
@@ -67,7 +67,7 @@ function readDer(bytes: Buffer, file: string): PemFile {
   throw new BaristaError('ERR_OPTION', `${file} is binary, and neither a certificate nor a key`, { advice });
 }
 
-function textOf(bytes: Buffer): string {
+export function textOfFile(bytes: Buffer): string {
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return bytes.toString('utf16le');
   if (bytes[0] === 0xfe && bytes[1] === 0xff)
     return Buffer.from(bytes.subarray(0, bytes.length & ~1))
@@ -99,5 +99,5 @@ function described(
     parts.unshift(certificates.length === 1 ? 'a certificate' : `${certificates.length} certificates`);
   if (parts.length > 0) return parts.join(' and ');
   if (bytes.length === 0) return 'nothing';
-  return textOf(bytes).includes('-----BEGIN') ? 'truncated PEM data' : 'no PEM data';
+  return textOfFile(bytes).includes('-----BEGIN') ? 'truncated PEM data' : 'no PEM data';
 }

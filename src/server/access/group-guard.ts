@@ -88,7 +88,7 @@ export function guardedGroup(group: GuardedGroup, permissions: Permissions): Gro
     // No prefix describes a set of exact names, so a user with such grants gets the list of the readable databases.
     sqlDatabases: (request, done, principal) => {
       const grants = principal?.kind === 'user' ? permissions.grantsOf(principal) : null;
-      if (principal?.kind !== 'user' || grants?.readDatabases === undefined)
+      if (principal?.kind !== 'user' || (grants?.readDatabases === undefined && grants?.exactDatabases !== true))
         return guarded.sqlDatabases(request, done, principal);
       const isReadable = (name: string): boolean =>
         refusalOfUser([onDatabase('read', name)], principal, permissions) === null;

@@ -36,12 +36,15 @@ export interface PermissionStoreParts {
   readonly authorities: () => readonly X509Certificate[];
   /** Signed records, by key, that apply until the store has them: those of the replica's invitation. */
   readonly invited?: ReadonlyMap<string, Uint8Array> | undefined;
+  /** The same for the revocations that came with its credentials. A later record in the store replaces one of these. */
+  readonly shipped?: ReadonlyMap<string, Uint8Array> | undefined;
   readonly storage: Pick<ReplicaStorage<KvOperation>, 'walk'>;
   readonly clock: Clock;
   readonly log: Log;
 }
 
 type Stored = StoredRecord | StoredCertificate;
+type Keyed = readonly [key: string, stored: Stored | null];
 
 /** The permissions of users and replicas, derived from the signed records in a replica's store. */
 export class PermissionStore implements Trust<KvOperation> {
@@ -50,6 +53,8 @@ export class PermissionStore implements Trust<KvOperation> {
   #current: ReadonlyMap<string, StoredRecord> | null = null;
   /** The record under each reserved key; null if the value is invalid. */
   #known = new Map<string, Stored | null>();
+  /** The records of the invitation and the credentials, once they are verified. */
+  readonly #early = new Map<string, Stored | null>();
   #authorities: readonly X509Certificate[];
   #isStale = true;
   #isRefreshDue = false;
@@ -115,14 +120,10 @@ export class PermissionStore implements Trust<KvOperation> {
     );
   }
 
-  /** The certificates that revoke earlier keys, from the store and from the invitation. */
+  /** The certificates that revoke earlier keys, from the store, the invitation and the credentials. */
   replacements(): readonly CertificateRecord[] {
     this.#records();
-    const { invited = [], cluster } = this.#parts;
-    const early = [...invited].map(([key, value]) =>
-      this.#known.has(key) ? null : storedCertificate(key, value, cluster, this.#authorities),
-    );
-    return [...this.#known.values(), ...early].flatMap((stored) =>
+    return [...this.#known.values(), ...this.#earlyBeside(this.#known).map(([, stored]) => stored)].flatMap((stored) =>
       stored?.isTrusted === true && 'published' in stored && stored.published.replaces !== undefined
         ? [stored.published]
         : [],
@@ -242,6 +243,7 @@ export class PermissionStore implements Trust<KvOperation> {
       auditAuthorities(log, this.#authorities, authorities);
       this.#authorities = authorities;
       this.#known.clear();
+      this.#early.clear();
     }
     const known = new Map<string, Stored | null>();
     storage.walk(RESERVED, false, (key, { base, history }) => {
@@ -255,7 +257,7 @@ export class PermissionStore implements Trust<KvOperation> {
         known.set(key, there === undefined ? this.#stored(key, write.operation, authorities) : there);
       return true;
     });
-    const current = currentRecords(this.#permissionsAmong(known, authorities));
+    const current = currentRecords(this.#permissionsAmong(known));
     auditRecords(log, this.#current, current);
     this.#known = known;
     this.#signed = [...known].flatMap(([key, stored]) => (stored?.isTrusted === true ? [key] : []));
@@ -265,19 +267,34 @@ export class PermissionStore implements Trust<KvOperation> {
     return current;
   }
 
-  /** The permission records of the store and of the invitation, in key order. */
-  #permissionsAmong(
-    known: ReadonlyMap<string, Stored | null>,
-    authorities: readonly X509Certificate[],
-  ): readonly StoredRecord[] {
-    const { invited = [], cluster } = this.#parts;
-    const all = [...known];
-    for (const [key, value] of invited) {
-      const stored = known.has(key) ? null : storedRecord(key, value, cluster, authorities);
-      if (stored?.isTrusted === true) all.push([key, stored]);
-    }
-    if (all.length > known.size) all.sort(([a], [b]) => compareKeys(a, b));
-    return all.flatMap(([, stored]) => (stored !== null && 'record' in stored ? [stored] : []));
+  /** The permission records of the store, the invitation and the credentials, in key order. */
+  #permissionsAmong(known: ReadonlyMap<string, Stored | null>): readonly StoredRecord[] {
+    const subjectOf = ({ record }: StoredRecord): string => subjectKey(record.kind, record.name);
+    const stored = [...known].filter(isPermission);
+    const newest = new Map(stored.filter(([, it]) => it.isTrusted).map(([, it]) => [subjectOf(it), it.record.version]));
+    const applies = ([key, early]: readonly [string, StoredRecord]): boolean => {
+      if (this.#parts.invited?.has(key) === true) return true;
+      const { kind, name, version } = early.record;
+      const last = newest.get(subjectOf(early));
+      // Such a record only takes access away, and a user without one in the store has none.
+      if (kind === 'user') return last !== undefined && last < version;
+      // Peers enforce this replica's own limits, and send them.
+      return name !== this.self && (last ?? 0) < version;
+    };
+    const early = this.#earlyBeside(known).filter(isPermission).filter(applies);
+    const all = early.length === 0 ? stored : [...stored, ...early].sort(([a], [b]) => compareKeys(a, b));
+    return all.map(([, record]) => record);
+  }
+
+  /** The trusted records of the invitation and the credentials that the store lacks. */
+  #earlyBeside(known: ReadonlyMap<string, Stored | null>): readonly Keyed[] {
+    const { invited = [], shipped = [] } = this.#parts;
+    return [...new Map([...invited, ...shipped])].flatMap(([key, value]): readonly Keyed[] => {
+      if (known.has(key)) return [];
+      if (!this.#early.has(key)) this.#early.set(key, this.#stored(key, { kind: 'put', value }, this.#authorities));
+      const stored = this.#early.get(key);
+      return stored?.isTrusted === true ? [[key, stored]] : [];
+    });
   }
 
   #stored(key: string, operation: KvOperation, authorities = this.#parts.authorities()): Stored | null {
@@ -286,6 +303,10 @@ export class PermissionStore implements Trust<KvOperation> {
     const { cluster } = this.#parts;
     return storedCertificate(key, value, cluster, authorities) ?? storedRecord(key, value, cluster, authorities);
   }
+}
+
+function isPermission(keyed: Keyed): keyed is [string, StoredRecord] {
+  return keyed[1] !== null && 'record' in keyed[1];
 }
 
 const ALL: readonly string[] = [''];

@@ -122,7 +122,8 @@ export function readRecord(text: string): AccessRecord | null {
     (note === null || typeof note === 'string') &&
     [read, write, replicate, admin, ...exact.map(([, names]) => names)].every(areTexts);
   if (!isRecord) return null;
-  const grants = { read, write, replicate, admin, ...Object.fromEntries(exact) } as Grants;
+  const scope = fields['exactDatabases'] === true && { exactDatabases: true };
+  const grants = { read, write, replicate, admin, ...Object.fromEntries(exact), ...scope } as Grants;
   const record = { cluster, kind, name, version, grants, token, expires, note } as const;
   const { removals, setAt } = fields as Partial<AccessRecord>;
   if (removals === undefined && setAt === undefined) return record;

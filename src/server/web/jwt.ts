@@ -139,6 +139,7 @@ function remoteKeys(address: string, log: Log): JWTVerifyGetKey {
   if (url === null || !isSafeForKeys(url)) {
     throw wrong('the URL of the JWK set must begin with https://, or with http://localhost');
   }
+  if (url.username + url.password !== '') throw wrong('the URL of the JWK set cannot have a user or a password');
   const remote = createRemoteJWKSet(url, {
     timeoutDuration: JWKS_TIMEOUT_MS,
     cacheMaxAge: JWKS_CACHE_MS,

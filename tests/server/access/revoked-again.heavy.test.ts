@@ -7,7 +7,7 @@ import { addressOf } from './shop.js';
 const PATIENCE = { timeout: 60_000, interval: 200 };
 const verdictsOf = ({ out }) => out.match(/^\w+ \w+/gm);
 
-/** A till was stolen and replaced. The depot is then restored from a backup that was taken before. */
+/** A till was stolen and replaced. The depot is then restored from a backup that was taken before, without the CA's revocations. */
 async function restoredShop() {
   const shop = await invitedShop();
   const { path, local, open, depot, invite } = shop;
@@ -16,6 +16,7 @@ async function restoredShop() {
   const next = await invite('till', '--replace', 'next.invite');
   await depot.close();
   expect(await local('restore night.backup --data-dir restored')).toMatchObject({ status: 0 });
+  rmSync(path('certs/revocations.txt'));
   const tls = { cert: path('certs/replica-depot.crt') };
   const restored = await open({ id: 'depot', cluster: 'shop', dataDir: path('restored'), tls });
 
@@ -27,7 +28,7 @@ async function restoredShop() {
 
 test('the command of the manual locks out the stolen key again, and not its replacement', async () => {
   const { local, open, restored, stolen, next, statusWith, signed } = await restoredShop();
-  const [, words] = /After you restore an earlier backup.*?```bash\nbarista (.*?)\n/s.exec(
+  const [, words] = /After you \[restore an earlier backup.*?```bash\nbarista (.*?)\n/s.exec(
     pageOf('operate/security.md'),
   );
 

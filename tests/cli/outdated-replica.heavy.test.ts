@@ -2,7 +2,9 @@ import { existsSync } from 'node:fs';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { BaristaError } from '../../src/base/errors.js';
 import { fail, succeed } from '../../src/base/outcome.js';
+import { Replica } from '../../src/kv/core/replica/replica.js';
 import { Fleet } from '../../src/server/fleet/fleet.js';
+import { openReplica } from '../../src/server/library.js';
 import { invitedShop, valueAt } from '../server/access/invited.js';
 import { addressOf } from '../server/access/shop.js';
 
@@ -42,3 +44,33 @@ test.each(['0.8.0', '0.10.0'])(
     expect([status, error]).toEqual([0, expect.stringMatching(/may admit the earlier keys .*: van, cart\n/)]);
   },
 );
+
+test('a refused van sends one write for each retry, is named, and sends its backlog after its upgrade', async () => {
+  const { serve, nextPull } = Replica.prototype;
+  const van = { edition: 6, sent: [] };
+  const asVan = (replica, message) => (replica.id === 'van' ? { ...message, edition: van.edition } : message);
+  vi.spyOn(Replica.prototype, 'nextPull').mockImplementation(function (...words) {
+    return asVan(this, nextPull.apply(this, words));
+  });
+  vi.spyOn(Replica.prototype, 'serve').mockImplementation(function (...words) {
+    const batch = serve.apply(this, words);
+    if (this.id === 'van' && 'writes' in batch) van.sent.push(batch.writes.length);
+    return asVan(this, batch);
+  });
+  onTestFinished(() => vi.restoreAllMocks());
+
+  await using old = await openReplica({ id: 'van', listen: 0 });
+  const session = old.session();
+  await Promise.all(Array.from({ length: 2_000 }, (_, i) => session.put(`sale/${i}`, 'tea'.repeat(100))));
+  await using office = await openReplica({ id: 'office', listen: 0, peers: [addressOf(old)] });
+  await expect.poll(async () => (await office.status()).notices.join()).toContain('replica van runs a release before');
+  await expect.poll(() => van.sent.length).toBeGreaterThan(4);
+  van.sent = [];
+  await expect.poll(() => van.sent.length).toBeGreaterThan(2);
+  expect(new Set(van.sent)).toEqual(new Set([1]));
+
+  van.edition = 7;
+  await expect.poll(() => valueAt(office, 'sale/1999')).toBeDefined();
+  expect(await office.status()).toMatchObject({ noticeCodes: expect.arrayContaining(['outdated']) });
+  expect((await office.status()).noticeCodes).not.toContain('rejected');
+});

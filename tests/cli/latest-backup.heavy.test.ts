@@ -1,10 +1,8 @@
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { execa } from 'execa';
 import { beforeAll, expect, test } from 'vitest';
 import { openReplica } from '../../src/server/library.js';
-import { releaseWithSkips } from '../system/releases/released.js';
 import { runHere } from './here.js';
 
 /* The backup that `restore` and `backup --verify` choose, and the time that they print. */
@@ -117,10 +115,4 @@ test.each([
   ['monday.backup', /^taken unknown$.*from the time of the backup;/ms],
 ])('a backup that records no time is dated by its name: %s', async (name, printed) => {
   expect((await restore(siteWith([name], 'bundle'))).out).toMatch(printed);
-});
-
-test('release 0.3.0 restores a backup that records its time', async () => {
-  const words = ['restore', join('backups', day(1)), '--data-dir', 'data'];
-  const { stdout } = await execa(process.execPath, [releaseWithSkips(), ...words], { cwd: siteWith([day(1)]) });
-  expect(stdout).toContain('\nentries 1\n');
 });

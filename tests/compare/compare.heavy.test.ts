@@ -3,44 +3,33 @@ import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { WANTED } from './wanted.mjs';
 
-const compare = (...words) => execa('node', ['tests/compare/run.mjs', ...words], { reject: false });
+const node = (...words) => execa('node', words, { reject: false });
 
-test('each wanted difference has its line in the changelog', () => {
-  const changelog = readFileSync('CHANGELOG.md', 'utf8').replaceAll(/\s+/g, ' ');
-  expect(WANTED.map((it) => it.changelog).filter((words) => !changelog.includes(words))).toEqual([]);
+test('each wanted difference has its line in the newest section of the changelog', () => {
+  const newest = readFileSync('CHANGELOG.md', 'utf8').split(/^## /m)[1].replaceAll(/\s+/g, ' ');
+  expect(WANTED.map((it) => it.changelog).filter((words) => !newest.includes(words))).toEqual([]);
 });
 
-test('a gap of 0.6.0 explains an added conflict, but not a missing one', () => {
-  const { matches } = WANTED.find((it) => it.changelog.endsWith('kept their gaps'));
-  const moment = (...notices) => ({ nodes: { office: { notices, values: {} } } });
-  const moments = { before: [moment('gaps'), moment()], now: [moment(), moment()] };
-  const at = { aspect: 'conflicts', node: 'office', step: ['online', 'shop'], moments };
-  const lost = [{ key: 'record/1', kind: 'merge', rule: 'overwritten', value: { gate: 'open' } }];
-  expect([matches({ ...at, before: [], now: lost }), matches({ ...at, before: lost, now: [] })]).toEqual([true, false]);
+test('finds a planted difference, and passes it only if an entry matches it', async () => {
+  // The comparison replaces the timers of its process.
+  const script = `
+    import { differencesOf } from './tests/compare/differences.mjs';
+    import { loadReleases } from './tests/compare/releases.mjs';
+    const [last] = await loadReleases();
+    const json = () => ({ ...last.json(), encode: (value) => last.json().encode({ ...value, planted: true }) });
+    const compare = async (other, wanted) =>
+      (await differencesOf([last, other], [['offline', 'ana']], wanted)).map((it) => [it.kind, it.wanted?.changelog]);
+    const entry = (aspect) => ({ changelog: 'a line', diverges: true, matches: (it) => it.aspect === aspect });
+    const planted = { ...last, json };
+    console.log(JSON.stringify([
+      await compare(last, []), await compare(planted, [entry('notices')]), await compare(planted, [entry('values')]),
+    ]));`;
+  const { stdout, stderr } = await node('--input-type=module', '-e', script);
+  const kind = 'values at office: other values';
+  expect(stdout, stderr).toBe(JSON.stringify([[], [[kind, null]], [[kind, 'a line']]]));
 });
 
-test('finds that 0.7.0 stops a shop which 0.6.0 has served', async () => {
-  const { exitCode, stdout } = await compare(
-    '--against',
-    '0.6.0',
-    '--with',
-    '0.7.0',
-    '--first-seed',
-    '428',
-    '--stories',
-    '1',
-  );
-  expect([exitCode, stdout]).toEqual([
-    1,
-    expect.stringContaining('NOT WANTED: values at shop: an answer, now ERR_BEHIND'),
-  ]);
-});
-
-test('finds no difference between a release and itself', async () => {
-  const { exitCode, stdout } = await compare('--against', '0.7.0', '--with', '0.7.0', '--stories', '12');
-  expect([exitCode, stdout]).toEqual([0, expect.not.stringMatching(/wanted/i)]);
-});
-
-test.each([['--against', '0.1.0'], ['--stories', '0'], ['--seeds']])('refuses the option %s', async (...words) => {
-  expect(await compare(...words)).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('usage:') });
+test.each([['--against', '0.7.0'], ['--stories', '0'], ['--seeds']])('refuses the option %s', async (...words) => {
+  const refusal = { exitCode: 2, stderr: expect.stringContaining('usage:') };
+  expect(await node('tests/compare/run.mjs', ...words)).toMatchObject(refusal);
 });

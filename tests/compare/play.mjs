@@ -42,10 +42,10 @@ export async function play(release, steps) {
 
 /**
  * Estimates the bytes that a story sends, from the time that its steps take to converge over slow links. Bytes that cross different
- * links at the same time count once. Returns null for a release whose links have no rate, and for a story that does not converge.
+ * links at the same time count once. Returns null for a story that does not converge.
  */
 export async function measureBytes(release, steps) {
-  const world = new World(release, (node) => world.cluster.setLink?.(node, { bytesPerSecond: METER_BYTES_PER_SECOND }));
+  const world = new World(release, (node) => world.cluster.setLink(node, { bytesPerSecond: METER_BYTES_PER_SECOND }));
   const { cluster } = world;
   let elapsedMs = 0;
   const converge = async () => {
@@ -54,7 +54,6 @@ export async function measureBytes(release, steps) {
     elapsedMs += cluster.now - begun;
   };
   try {
-    if (cluster.setLink === undefined) return null;
     await world.begin();
     await converge();
     for (const step of steps) {

@@ -1,20 +1,8 @@
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
-import { execa } from 'execa';
-import { expect, onTestFinished, test } from 'vitest';
-import { addSite } from '../../src/hub/admin.js';
-import { newPageId } from '../../src/hub/engine.js';
-import { openEngine } from '../../src/hub/open-engine.js';
+import { expect, test } from 'vitest';
 import { json } from '../../src/server/library.js';
-import {
-  releaseWithFormat3,
-  releaseWithFormat5,
-  releaseWithFormat6,
-  releaseWithHeldSnapshots,
-  releaseWithSkips,
-} from '../system/releases/released.js';
 import { Chain, untilHas } from './chain.js';
-import { allRows } from './engine-conformance.js';
 import { hub } from './processes.js';
 import { until } from './until.js';
 
@@ -23,8 +11,6 @@ interface Database {
   archived(url: string, site: string): Promise<readonly object[]>;
   /** The content of all tables, as text. */
   dump(url: string): Promise<string>;
-  /** Stores a row of the site `shop` with the fields that every release has. */
-  insert(url: string, key: string, value: string): Promise<unknown>;
 }
 
 /** The archive and `barista hub erase`, as an operator uses them. */
@@ -180,35 +166,5 @@ export function runArchiveStories(database: Database): void {
     expect(await hub(chain.url, ['remove', 'shop'])).toMatchObject({ exitCode: 2, stderr: content });
     expect(await hub(chain.url, ['remove', 'shop', '--yes'])).toMatchObject({ exitCode: 0, stderr: content });
     expect((await hub(chain.url, ['remove', 'shop', '--yes'])).exitCode).toBe(1);
-  });
-
-  test.each([
-    ['0.2.0', releaseWithFormat3],
-    ['0.3.0', releaseWithSkips],
-    ['0.4.0', releaseWithFormat5],
-    ['0.5.0', releaseWithFormat6],
-    ['0.6.0', releaseWithHeldSnapshots],
-  ])('a hub of %s keeps its rows, and can archive them', async (_, release) => {
-    const [url, program] = [await database.create(), release()];
-    const old = (...words: string[]) => execa(process.execPath, [program, 'hub', ...words, '--engine', url]);
-    await until('the hub is initialized', () => old('init'));
-    await old('add', 'shop');
-    for (const key of ['a', 'b']) await database.insert(url, key, `old ${key}`);
-
-    const engine = await openEngine(url);
-    onTestFinished(() => engine.close());
-    await until('the hub is upgraded', () => engine.init());
-    expect((await allRows(engine, 'shop')).map(({ value }) => `${value}`)).toEqual(['old a', 'old b']);
-    await addSite(engine, 'shop', { archive: ['a'] });
-    await old('add', 'shop', '--new-token');
-    const { position } = await engine.site('shop');
-    const rows = [{ key: 'a', value: null, stamp: '2@till#1', expires: null }];
-    await engine.commit('shop', {
-      follows: position.page,
-      position: { ...position, page: newPageId() },
-      rows,
-      report: null,
-    });
-    expect(await database.archived(url, 'shop')).toMatchObject([{ key: 'a', value: 'old a' }]);
   });
 }

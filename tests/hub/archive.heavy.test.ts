@@ -35,8 +35,6 @@ describe.skipIf(MISSING !== null)('the archive in PostgreSQL', { timeout: 300_00
   runArchiveStories({
     create: () => server().newDatabase(),
     archived: (url, site) => sql(url, 'select * from hub.archive where site = $1', [site]),
-    insert: (url, ...row) =>
-      sql(url, "insert into hub.values (site, key, value, stamp, copy) values ('shop', $1, $2, '1@till#1', 0)", row),
     dump: async (url) => {
       const tables = await sql(url, "select tablename from pg_tables where schemaname = 'hub'");
       const rows = await Promise.all(tables.map(({ tablename }) => sql(url, `table hub.${tablename}`)));

@@ -1,14 +1,13 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { execa } from 'execa';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/client/library.js';
 import { restoreSite } from '../../src/server/backup/restore-site.js';
 import { MISSING } from '../group/postgres/installed.js';
 import { CLI } from '../support/barista.js';
 import { wrongClock } from '../support/wrong-clock.js';
-import { releaseWithSkips } from '../system/releases/released.js';
+import { openFixture } from '../system/releases/opened.js';
 import { Chain, compactAll, lowerLimits } from './chain.js';
 import { serverForAll } from './postgres-server.js';
 import { Daemon } from './processes.js';
@@ -23,13 +22,13 @@ describe.skipIf(MISSING !== null)('a site with a wrong clock', () => {
   const newChain = async () => Chain.start(await server().newDatabase());
 
   /** A replica of the site `shop` in a process of its own. */
-  async function daemon(chain, id, errorMs, words = [], { program = CLI, hasHub = true } = {}) {
+  async function daemon(chain, id, errorMs, words = []) {
     if (!chain.tokens.has('shop')) await chain.add('shop');
     const token = join(chain.folder, 'token');
     writeFileSync(token, chain.tokens.get('shop'));
-    const hub = hasHub ? ['--hub', chain.worker.at, '--hub-token-file', token] : [];
+    const hub = ['--hub', chain.worker.at, '--hub-token-file', token];
     const all = ['server', '--id', id, '--cluster', 'shop', '--port', '0', '--anti-entropy', '300ms', ...hub, ...words];
-    const started = await new Daemon(all, program, wrongClock(errorMs)).start();
+    const started = await new Daemon(all, CLI, wrongClock(errorMs)).start();
     const client = await connect({ endpoints: [started.at], timeoutMs: 60_000, attemptMs: 60_000 });
     onTestFinished(() => client.close());
     return Object.assign(started, { session: client.session() });
@@ -108,21 +107,14 @@ describe.skipIf(MISSING !== null)('a site with a wrong clock', () => {
 
   test('is restored with the times to live that it had after a skip of 0.3.0', async () => {
     const chain = await newChain();
-    const program = releaseWithSkips();
-    const data = ['--data-dir', join(chain.folder, 'office')];
-    const before = await daemon(chain, 'office', 365 * DAY, data, { program, hasHub: false });
-    const till = await daemon(chain, 'till', 365 * DAY, ['--peer', `office=${before.at}`], { program, hasHub: false });
-    await till.session.put('open', 'yes');
-    await until('the write has arrived', async () => (await before.session.collection('').get('open')) === 'yes');
-    await till.kill();
-    before.child.kill('SIGTERM');
-    await before.child;
-    const office = await daemon(chain, 'office', 0, data, { program });
-    expect((await execa(process.execPath, [program, 'repair-clock', '--at', office.at])).stdout).toContain('offline');
-    await office.session.put('cart', 'tea', { ttlMs: 2 * HOUR });
-    expect(hoursTo((await untilRow(chain, 'cart')).expires)).toBe(2);
-    await office.kill();
-    const { claimed } = (await restored(chain)).driver.feeds.core.reader;
-    expect(hoursTo(claimed.read('cart', claimed.entryOf('cart'), Date.now()).expiresAt)).toBe(2);
+    await chain.add('default');
+    const shop = await openFixture('0.3.0', 'skip');
+    writeFileSync(shop.path('token'), chain.tokens.get('default'));
+    await shop.start('office', `--retry-window 1s --hub ${chain.worker.at} --hub-token-file token`);
+    const row = await until('the row has arrived', async () => (await chain.engine.get('default', 'after')) ?? false);
+    expect(hoursTo(row.expires)).toBe(300);
+    await restoreSite(chain.engine, await chain.engine.site('default'), 'new', shop.path('new'));
+    const { expiryOf } = await shop.start('new', '--retry-window 1s');
+    expect(hoursTo(await expiryOf('after'))).toBe(300);
   });
 });

@@ -5,7 +5,8 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { connect } from '../../src/client/library.js';
 import { MISSING } from '../group/postgres/installed.js';
 import { CLI } from '../support/barista.js';
-import { releaseWithGroups } from '../system/releases/released.js';
+import { openFixture } from '../system/releases/opened.js';
+import { atOffice, TERMS } from '../system/releases/stories/replicas.mjs';
 import { Chain } from './chain.js';
 import { PostgresServer, sql } from './postgres-server.js';
 import { Daemon } from './processes.js';
@@ -27,22 +28,22 @@ describe.skipIf(MISSING !== null)('a site of a hub', () => {
   });
   afterAll(() => server?.end());
 
-  async function shop() {
+  async function shop(site = 'shop') {
     const chain = await Chain.start(await server.newDatabase());
     await sql(chain.url, AUDIT);
-    await chain.add('shop');
+    await chain.add(site);
     const tokenFile = join(chain.folder, 'shop.token');
-    writeFileSync(tokenFile, chain.tokens.get('shop'));
-    const start = async (id, dataDir, more, program = CLI) => {
+    writeFileSync(tokenFile, chain.tokens.get(site));
+    const start = async (id, dataDir, more) => {
       const words = ['server', '--id', id, '--cluster', 'shop', '--port', '0', '--retry-window', '1s', ...more];
-      const daemon = await new Daemon([...words, '--data-dir', join(chain.folder, dataDir)], program).start();
+      const daemon = await new Daemon([...words, '--data-dir', join(chain.folder, dataDir)]).start();
       const client = await connect({ endpoints: [daemon.at], timeoutMs: 60_000, attemptMs: 60_000 });
       onTestFinished(() => client.close());
       return {
         at: daemon.at,
         session: client.session(),
         run: async (line) =>
-          (await execa(process.execPath, [program, ...line.split(' '), '--at', daemon.at, '--timeout', '60s'])).stdout,
+          (await execa(process.execPath, [CLI, ...line.split(' '), '--at', daemon.at, '--timeout', '60s'])).stdout,
         stop: async () => {
           await client.close();
           daemon.child.kill('SIGTERM');
@@ -52,7 +53,7 @@ describe.skipIf(MISSING !== null)('a site of a hub', () => {
     };
     /** Waits until the hub has these values, and returns the values that it has stored since the last call. */
     const stored = async (values) => {
-      await until('the hub has all keys', async () => expect(await chain.content('shop')).toEqual(values));
+      await until('the hub has all keys', async () => expect(await chain.content(site)).toEqual(values));
       const rows = await sql(
         chain.url,
         'with taken as (delete from audit returning *) select * from taken order by key, id',
@@ -67,42 +68,15 @@ describe.skipIf(MISSING !== null)('a site of a hub', () => {
       .map(([key, value]) => `${key}=${value}`)
       .sort();
 
-  test('sends each key of release c795b88 once, and applies feeds, while its replicas are upgraded', async () => {
-    const { chain, start, stored, hub } = await shop();
-    const released = releaseWithGroups();
-    let a = await start('a', 'a', [], released);
-    const b = await start('b', 'b', ['--peer', `a=${a.at}`], released);
-    const write = async (prefix) => {
-      await a.session.put(`${prefix}/put`, 'tea');
-      await a.session.put(`${prefix}/ttl`, 'soup', { ttlMs: 86_400_000 });
-      await a.session.put(`${prefix}/deleted`, 'milk');
-      await a.session.delete(`${prefix}/deleted`);
-      for (const { session } of [a, b]) await session.increment(`${prefix}/counter`, 2);
-      for (const { session } of [a, b])
-        await until('the replicas have synced', async () => (await session.get(`${prefix}/counter`)).value === '4');
-      return { [`${prefix}/put`]: 'tea', [`${prefix}/ttl`]: 'soup', [`${prefix}/counter`]: '4' };
-    };
-    const values = await write('compacted');
-    await until('the log is compacted', async () => /^writes \d+ 0$/m.test(await a.run('compact')));
-    Object.assign(values, await write('recent'));
+  test('sends each key that 0.1.0 has stored once, and applies feeds', async () => {
+    const { chain, stored, hub } = await shop('default');
+    const old = await openFixture('0.1.0-2', 'replicas');
+    const office = await old.start('office', `${TERMS} ${hub.join(' ')}`);
+    const values = atOffice(old);
+    expect((await stored(values)).toSorted()).toEqual(linesOf(values));
 
-    await a.stop();
-    a = await start('a', 'a', [...hub, '--peer', `b=${b.at}`]);
-    expect(await stored(values)).toEqual(linesOf(values));
-
-    await chain.send('all', { 'price/tea': '1', 'price/milk': '2' });
-    await b.session.increment('compacted/counter', 1);
-    const mixed = { 'price/tea': '1', 'price/milk': '2', 'compacted/counter': '5' };
-    expect(await stored(Object.assign(values, mixed))).toEqual(linesOf(mixed));
-    await until('the old replica has the feed', async () => (await b.session.get('price/milk')).value === '2');
-
-    // The second replica takes over from the position of the first, and from its place in the feed.
-    await b.stop();
-    await a.stop();
-    await chain.send('all', { 'price/tea': '3', 'price/milk': null });
-    await chain.replica('shop', 'b', { dataDir: join(chain.folder, 'b'), retryWindowMs: 1_000 });
-    delete values['price/milk'];
-    expect(await stored({ ...values, 'price/tea': '3' })).toEqual(['price/milk=null', 'price/tea=3']);
+    await chain.send('all', { price: '1' });
+    await office.shows({ ...values, price: '1' });
   });
 
   test('continues from its position after its data directory has moved', async () => {

@@ -3,10 +3,9 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { CLI } from '../support/barista.js';
-import { releaseWithHeldSnapshots } from '../system/releases/released.js';
 import { Chain, compactAll, lowerLimits, untilHas, writeMany } from './chain.js';
 import type { HeadOffice } from './head-office.js';
-import { Daemon, hub } from './processes.js';
+import { hub } from './processes.js';
 import { until } from './until.js';
 
 const cents = (amount: number): string => `{"cents":${amount}}`;
@@ -195,23 +194,5 @@ export function runDropStories(office: HeadOffice): void {
     const dropped = await dropAt(restored, '--hub', chain.worker.at, '--hub-token-file', path('token'));
     expect(dropped.stdout).toBe('dropped 1\nkept 1');
     expect(await office.takings(url)).toBe(100);
-  });
-
-  test('the deletes of an earlier release count as before, and it passes on the mark of a drop', async () => {
-    const chain = await Chain.start(await office.create());
-    await chain.add('shop', { archive: ['sale/'] });
-    writeFileSync(join(chain.folder, 'token'), chain.tokens.get('shop'));
-    const uplink = ['--hub', chain.worker.at, '--hub-token-file', join(chain.folder, 'token')];
-    const words = ['server', '--id', 'till', '--cluster', 'shop', '--port', '0', ...uplink];
-    const till = await new Daemon(words, releaseWithHeldSnapshots()).start();
-    for (const sale of [1, 2]) await runAt(till, 'put', `sale/${sale}`, cents(100 * sale));
-    await chain.untilHubHas('shop', { 'sale/1': cents(100), 'sale/2': cents(200) });
-
-    await runAt(till, 'delete', 'sale/1');
-    expect(await dropAt(till)).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('--hub') });
-    expect((await dropAt(till, ...uplink)).exitCode).toBe(0);
-    await chain.untilHubHas('shop', {});
-    expect(await office.archive(chain.url)).toEqual(['sale/1 deleted null', 'sale/2 deleted true']);
-    expect(await office.takings(chain.url)).toBe(300);
   });
 }

@@ -1,15 +1,12 @@
 import { randomUUID } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { execa } from 'execa';
 import { Decimal128 } from 'mongodb';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { addSite, renameSite } from '../../src/hub/admin.js';
 import { hashOfToken, sitesFor } from '../../src/hub/worker/credentials.js';
 import { pageOf } from '../support/as-printed.js';
-import { releaseWithFormat3 } from '../system/releases/released.js';
+import { checkStories } from '../system/releases/opened.js';
 import { runArchiveStories } from './archive-stories.js';
-import { Chain, untilHas } from './chain.js';
+import { Chain } from './chain.js';
 import { runDropStories } from './drop-stories.js';
 import { runEngineConformance } from './engine-conformance.js';
 import { runKills } from './kills.js';
@@ -45,8 +42,6 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
   runArchiveStories({
     archived,
     create: () => cluster.newDatabase(),
-    insert: (url, key, value) =>
-      inMongo(url, (db) => db.collection('rows').insertOne({ site: 'shop', key, value, stamp: '1@till#1', copy: 0 })),
     dump: (url) =>
       inMongo(url, async (db) => {
         const all = await Promise.all(
@@ -151,28 +146,6 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
     expect(await job()).toEqual([]);
   });
 
-  test('a hub of release 63b92299 is upgraded, and an emptied site recovers its rows', async () => {
-    const [url, old] = [cluster.newDatabase(), releaseWithFormat3()];
-    const run = (...words) => execa(process.execPath, [old, 'hub', ...words], { env: { BARISTA_ENGINE: url } });
-    await until('the hub is initialized', () => run('init'));
-    const { stdout: token } = await run('add', 'shop');
-    const chain = await Chain.start(url);
-    chain.tokens.set('shop', token);
-    writeFileSync(join(chain.folder, 'token'), token);
-    const worker = await new Daemon(['hub', 'serve', '--engine', url, '--port', '0'], old).start();
-    const hub = ['--hub', worker.at, '--hub-token-file', join(chain.folder, 'token')];
-    const lost = await new Daemon(['server', '--id', 'till', '--cluster', 'shop', '--port', '0', ...hub], old).start();
-    for (const key of ['a', 'b']) await run('put', key, '1');
-    await chain.untilHubHas('shop', { a: '1', b: '1' });
-    await Promise.all([lost.kill(), worker.kill()]);
-    const till = await chain.replica('shop', 'till');
-    await untilHas(till, { a: '1', b: '1' });
-    await chain.untilCaughtUp('shop');
-    await till.session.increment('a');
-    await till.session.delete('b');
-    await chain.untilHubHas('shop', { a: '2' });
-  });
-
   test('a worker that starts while the router is down becomes ready', async () => {
     const url = cluster.newDatabase();
     const { worker: first } = await Chain.start(url);
@@ -239,3 +212,5 @@ async function storedSince(db, startAtOperationTime) {
   }
   return versions;
 }
+
+describe('what a release has stored opens whole', () => checkStories('MongoDB', HAS_MONGO));

@@ -8,7 +8,6 @@ import { openDevice, withAttachments } from '../../src/device/node/library.js';
 import { json, openReplica } from '../../src/server/library.js';
 import { Shop } from '../server/access/shop.js';
 import { CLI } from '../support/barista.js';
-import { releaseWithFormat6 } from './releases/released.js';
 
 /* The procedure of docs/operate/erasure.md. */
 
@@ -372,26 +371,4 @@ test('erasure over a link takes the permissions of an erasure, and an unrestrict
   await expect
     .poll(async () => (await erase(kiosk, officer)).stderr, PATIENT)
     .toMatch(/ERR_DENIED: replica kiosk is restricted/);
-}, 240_000);
-
-test('a till of an earlier release behind NAT remains, and still answers a comparison', async () => {
-  const { folder, start } = newShop();
-  const depot = await start('depot', { retryWindowMs: 1_000 });
-  const words = `server --id till --data-dir till --retry-window 1s --advertise ${BEHIND_NAT.advertise}`.split(' ');
-  const peer = `depot=${addressOf(depot)}`;
-  const till = execa('node', [releaseWithFormat6(), ...words, '--peer', peer], { cwd: folder, reject: false });
-  onTestFinished(async () => {
-    till.kill('SIGKILL');
-    await till;
-  });
-  await (await depot.session().put(KEY, SECRET)).replicated(2, { timeoutMs: PATIENT.timeout });
-  const compared = async () =>
-    (await execa('node', [CLI, 'verify', '--at', addressOf(depot)], { reject: false })).stdout;
-  await expect.poll(compared, PATIENT).toMatch(/replica till.*equal/s);
-
-  const { exitCode, stdout, stderr } = await erase(depot, [KEY, '--yes']);
-
-  expect([exitCode, stdout], stderr).toEqual([1, 'erased depot\nremains till']);
-  expect(stderr).toMatch(/may remain at till.*ERR_UNKNOWN_METHOD.*Upgrade/s);
-  await expect.poll(compared, PATIENT).toMatch(/replica till.*equal/s);
 }, 240_000);

@@ -13,7 +13,6 @@ import { MISSING } from '../group/postgres/installed.js';
 import { PostgresServer } from '../hub/postgres-server.js';
 import { freshFolder, keyText } from '../net/tls/certificates.js';
 import { installPacked } from './packed.js';
-import { releaseWithFormat6 } from './releases/released.js';
 
 /* Certificates through the packed command, whose bundle replaces parts of `node:tls` and `node:crypto`. */
 
@@ -119,22 +118,4 @@ test('a group is renewed only with all its members, and its status names a rejec
   const status = await must(`group status ${a.to} ${alice}`);
   expect(status).toContain('certificate of replica b expired');
   expect(status).not.toMatch(/firewall|group (remove|replace|rescue)/);
-});
-
-test('release 0.5.0 is listed as unknown, is renewed, and is not relied on to revoke a key', async () => {
-  const { run, must, start } = machine();
-  await must('certs init certs --replicas depot,old');
-  const depot = await start('server --id depot --tls-cert certs');
-  const old = await start(`server --id old --tls-cert certs --peer depot=${depot.at}`, releaseWithFormat6());
-  await must(`put k v --replicated 2 ${old.to} --tls-cert certs/replica-old.crt`);
-  const fleet = () => must(`fleet ${depot.to} --tls-cert certs/replica-depot.crt`);
-  await expect.poll(fleet, PATIENCE).toMatch(/^old +connected +unknown +now +- +unknown +unknown$/m);
-
-  const replace = 'invite till --replace --authority certs --out till.invite';
-  expect(await run(`${replace} ${old.to}`)).toMatchObject({ exitCode: 1 });
-  expect(await run(`${replace} ${depot.to}`)).toMatchObject({
-    exitCode: 0,
-    stderr: expect.stringContaining('revoked key: old'),
-  });
-  await must(`certs renew --authority certs --days 1000 --wait ${depot.to}`);
 });

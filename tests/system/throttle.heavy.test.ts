@@ -7,7 +7,7 @@ import { execa } from 'execa';
 import { describe, expect, test } from 'vitest';
 import { binary, openReplica } from '../../src/server/library.js';
 import { until } from '../hub/until.js';
-import { libraryOf } from './releases/released.js';
+import { lastRelease } from './releases/released.js';
 
 const RATE = 50_000;
 /** Only shows that data moves: a busy machine is slower than the limit. paused-links.test.ts has the exact rate. */
@@ -118,8 +118,8 @@ describe.concurrent('a throttle at the shop', () => {
     expect(least(await traffic(), before)).toBeGreaterThan(RATE / 2);
   });
 
-  test('limits, counts and pauses the attachments that an office of 0.7.0 fetches, and no others', async (context) => {
-    const released = await import(libraryOf('4a79b3f8', 'library.js'));
+  test('limits, counts and pauses the attachments that an office of the last release fetches, and no others', async (context) => {
+    const released = await import(lastRelease('library.js'));
     const { office, till, shop, dataDir } = await openShop(context, {}, released.openReplica);
     await shop.throttle('office', { bytesPerSecond: RATE });
     await putPhoto(shop);

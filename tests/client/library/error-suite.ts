@@ -1,6 +1,5 @@
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import type { ReplicaId } from '../../../src/base/ids.js';
 import { promised } from '../../../src/base/outcome.js';
@@ -14,8 +13,6 @@ import { binary, type CallOptions, type OpenOptions, openReplica, type Session }
 import { hasTool } from '../../support/tools.js';
 import { limitFiles, whyNoFileLimit } from '../../system/chaos/disks.js';
 import { EmbeddedWorld, errorOf, eventually, type LibraryReplica, type LibraryWorld, useTwoReplicas } from './world.js';
-
-const EARLIER_BUNDLE = fileURLToPath(new URL('../../system/releases/protocol-4/bundle', import.meta.url));
 
 /**
  * Asserts that a call fails with `code`. A client retries until the call's timeout, so that is short, and is lengthened
@@ -185,7 +182,6 @@ export function runErrorSuite(make: () => LibraryWorld): void {
       expect(await refused(await bundleOf('counted', { clock: 'logical' }))).toBe('ERR_CLOCK_MISMATCH');
       expect(await refused(await bundleOf('patient', { retryWindowMs: 7 }))).toBe('ERR_RETRY_WINDOW_MISMATCH');
       expect(await refused(await bundleOf('whole', { history: 'whole' }))).toBe('ERR_HISTORY_MISMATCH');
-      expect(await refused(EARLIER_BUNDLE)).toBe('ERR_VERSION_MISMATCH');
     });
 
     test('only for a defect, not because its creator was since retired', async () => {

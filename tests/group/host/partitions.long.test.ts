@@ -1,7 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { GroupAdmin } from '../../../src/client/group/group-admin.js';
 import { connect } from '../../../src/client/library.js';
-import { releaseWithFormat3, releaseWithGroups } from '../../system/releases/released.js';
 import { Links } from '../postgres/links.js';
 import { Servers } from './servers.js';
 
@@ -11,7 +10,7 @@ const IDS = ['a', 'b', 'c'];
 const SLOW = { timeoutMs: 60_000 };
 const POLL = { timeout: 60_000, interval: 250 };
 
-async function begin(program = undefined) {
+async function begin() {
   const servers = new Servers('watch', IDS);
   const links = new Links();
   const clients = [];
@@ -20,7 +19,6 @@ async function begin(program = undefined) {
     await servers.end();
     links.close();
   });
-  servers.program = program ?? servers.program;
   await servers.start();
   const at = IDS.map((id, number) => ({ host: links.hostOf(number), port: servers.running.get(id).port }));
   for (const [number, id] of IDS.entries()) {
@@ -96,20 +94,6 @@ test.runIf(Links.areThere)(
     links.refuse(IDS[leader - 1], leader - 1);
     const others = [1, 2, 3].filter((number) => number !== leader);
     await expect.poll(() => leaderAt(others[0] - 1), { ...POLL, timeout: 15_000 }).toBeOneOf(others);
-  },
-  120_000,
-);
-
-test.runIf(Links.areThere).each([
-  ['0.1.0', releaseWithGroups],
-  ['0.2.0', releaseWithFormat3],
-])(
-  'members of %s serve a watch, although they do not know requireLeader',
-  async (_, release) => {
-    const keys = await (await begin(release())).keysAt(IDS);
-    const events = await eventsOf(keys.watch('k', SLOW));
-    await keys.put('k', 'v', SLOW);
-    expect((await events.next()).value).toMatchObject({ value: 'v' });
   },
   120_000,
 );

@@ -2,7 +2,6 @@ import { appendFileSync, existsSync, readdirSync, rmSync, writeFileSync } from '
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { describe, expect, test } from 'vitest';
-import { releaseWithFormat3, releaseWithGroups } from '../../system/releases/released.js';
 import { MISSING } from './installed.js';
 import { HERE, OperatedMembers, SOON } from './operator.js';
 import { powerOff, processesOf, signal } from './processes.js';
@@ -155,20 +154,15 @@ describe.skipIf(MISSING !== null)('by hand', () => {
     await deleteSetAside(members, primary, /^PG_VERSION$/);
   });
 
-  test.for([
-    ['c795b88', releaseWithGroups],
-    ['63b92299', releaseWithFormat3],
-  ])('the data of release %s is accepted, unless it was promoted before the upgrade', async ([, release]) => {
+  test('data without stamps, as 0.2.0 left it, is accepted unless it was promoted before the upgrade', async () => {
     const members = new OperatedMembers(['a', 'b', 'c']);
-    const current = members.program;
-    members.program = release();
     await members.begin();
     await members.query('a', 'create table t as select 1 n');
     await expect.poll(() => members.contents('t'), SOON).toHaveLength(1);
     const [primary, odd, good] = await members.roles();
-    members.program = current;
     for (const id of [odd, primary, good]) {
       await members.stop(id);
+      for (const name of ['postgres.stamp', 'postgres/barista.stamp']) rmSync(join(members.folder, id, name));
       if (id === odd) await members.byHand(id, ['select pg_promote()', 'insert into t values (-1)']);
       await members.restart(id);
       await members.untilAllServe();

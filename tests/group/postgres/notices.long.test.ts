@@ -1,9 +1,7 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { CLI } from '../../support/barista.js';
 import { mountSmallDisk } from '../../system/chaos/disks.js';
-import { releaseWithGroups } from '../../system/releases/released.js';
 import { MISSING } from './installed.js';
 import { HERE, OperatedMembers, SOON } from './operator.js';
 import { powerOff } from './processes.js';
@@ -116,19 +114,6 @@ describe.skipIf(MISSING !== null)('the advice of a notice ends it', () => {
     else await members.must('postgres', 'adopt', 'a', '--yes');
     await expect.poll(() => members.notices(), SOON).not.toContain('may have a database');
     await expect.poll(() => members.query('b', 'table t'), SOON).toEqual([[1]]);
-  });
-
-  test('the last member of release c795b88 is upgraded', async () => {
-    const members = new OperatedMembers(['a', 'b', 'c']);
-    members.program = releaseWithGroups();
-    await members.begin();
-    for (const id of members.ids) await members.stop(id);
-    members.program = CLI;
-    for (const id of ['a', 'b']) await members.restart(id);
-    await expect.poll(() => members.notices(), SOON).toContain('until all of them are upgraded and running');
-    await members.restart('c');
-    await members.untilAllServe();
-    await expect.poll(() => members.notices(), SOON).toBe('');
   });
 
   test('a new voter becomes a standby', async () => {

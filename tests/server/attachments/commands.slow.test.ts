@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { CLI } from '../../support/barista.js';
-import { releaseWithGroups } from '../../system/releases/released.js';
 import { codeOf } from '../access/shop.js';
 import {
   at,
@@ -128,24 +127,4 @@ test('a killed server keeps acknowledged content and the start of an upload, and
   for (const line of ['attachments 2', `attachment_bytes ${17 * MIB}`, 'attachments_missing 0']) {
     expect(metrics).toContain(`\nbarista_${line}\n`);
   }
-});
-
-test('a released replica passes the reference on, and fetches the content once it is upgraded', async () => {
-  const dataDir = folder();
-  const a = await replica('a');
-  const words = ['--id', 'old', '--data-dir', dataDir, '--peer', `a=${at(a)}`];
-  const old = await server(releaseWithGroups(), words);
-  await (await photos(a).put('1', noise(100))).replicated(2);
-  const store = photos(await client(old));
-  expect((await store.get('1')).size).toBe(100);
-  expect(await codeOf(store.put('2', noise(1)))).toBe('ERR_UNKNOWN_METHOD');
-  // A client that knows both fails over to the one with the content.
-  const both = await client(old, a);
-  await until(() => both.endpoints.every(({ id }) => id !== null));
-  expectBytes(await (await photos(both).get('1')).bytes(), noise(100));
-  const verified = await barista(['verify', '--at', at(a)]);
-  expect(verified).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('the attachments of replica old') });
-  await old.kill();
-  await server(CLI, [...words, '--attachment-grace', '1s']);
-  await until(() => contentsIn(dataDir).length === 1);
 });

@@ -8,20 +8,14 @@ import { build } from 'esbuild';
 import { onTestFinished } from 'vitest';
 import { startChromium } from '../../device/browser/browsers.js';
 
-/**
- * Starts Chromium and a site. Its page `/NAME` has the exports of the module `libraries[NAME]` as the global `barista`.
- * `/now` has the current ones.
- */
-export async function startPages(libraries = {}) {
-  const scripts = {};
-  for (const [name, path] of Object.entries({ now: 'barista/device', ...libraries })) {
-    const contents = `import * as barista from ${JSON.stringify(path)}; globalThis.barista = barista;`;
-    const stdin = { contents, resolveDir: fileURLToPath(new URL('.', import.meta.url)) };
-    scripts[`/${name}.js`] = (await build({ stdin, bundle: true, format: 'esm', write: false })).outputFiles[0].text;
-  }
+/** Starts Chromium and a site, whose page has the exports of `barista/device` as the global `barista`. */
+export async function startPages() {
+  const contents = "import * as barista from 'barista/device'; globalThis.barista = barista;";
+  const stdin = { contents, resolveDir: fileURLToPath(new URL('.', import.meta.url)) };
+  const script = (await build({ stdin, bundle: true, format: 'esm', write: false })).outputFiles[0].text;
   const site = createServer(({ url }, response) => {
-    response.setHeader('content-type', url in scripts ? 'text/javascript' : 'text/html');
-    response.end(scripts[url] ?? `<script type="module" src="${url}.js"></script>`);
+    response.setHeader('content-type', url === '/page.js' ? 'text/javascript' : 'text/html');
+    response.end(url === '/page.js' ? script : '<script type="module" src="/page.js"></script>');
   });
   await once(site.listen(0, '127.0.0.1'), 'listening');
   const profile = mkdtempSync(join(tmpdir(), 'barista-browser-'));
@@ -37,9 +31,9 @@ export async function startPages(libraries = {}) {
     /** Sets a quota of 4 MB. */
     limit: () => browser.limit(origin),
     /** Opens a page, with a device as the global `device`, and with `hasContent` its attachments as `photos`. */
-    open: async (options, { library = 'now', hasContent = true } = {}) => {
+    open: async (options, { hasContent = true } = {}) => {
       const page = await browser.newPage();
-      await page.goto(`${origin}/${library}`);
+      await page.goto(origin);
       const start = async ([given, withContent]) => {
         const { barista } = globalThis;
         const more = withContent ? { attachments: barista.withAttachments() } : {};

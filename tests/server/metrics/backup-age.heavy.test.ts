@@ -1,7 +1,6 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { releaseWithSkips } from '../../system/releases/released.js';
 import { valuesOf, type Watched, watching } from './alerts/watched.js';
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -68,13 +67,5 @@ describe.concurrent('the age of the last backup', () => {
       const { stderr } = await cluster.run('backup', 'file', ...cluster.at('a'));
       expect(stderr).toContain('warning: the backup is complete');
       expect(await daysAt(cluster)).toBe(0);
-    }));
-
-  test('does not keep release 0.3.0 from being backed up', () =>
-    watching(async (cluster) => {
-      await cluster.start('a', [], releaseWithSkips());
-      await cluster.put('a', 'k');
-      const { stdout, stderr } = await cluster.run('backup', 'file', ...cluster.at('a'));
-      expect({ stdout, stderr }).toEqual({ stdout: expect.stringContaining('entries 1'), stderr: '' });
     }));
 });

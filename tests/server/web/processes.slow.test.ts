@@ -9,12 +9,11 @@ import { openDevice } from '../../../src/device/node/library.js';
 import { runHere } from '../../cli/here.js';
 import { CLI } from '../../support/barista.js';
 import { freePort } from '../../support/ports.js';
-import { releaseWithGroups } from '../../system/releases/released.js';
 import { call, eventually, hello, SECRET, scratch, socketTo, tokenOf } from './site.js';
 
 /** Runs the command line until the test ends, and returns its first line of JSON. */
-async function run(words, { program = CLI, flags = [], ...options } = {}) {
-  const child = execa(process.execPath, [...flags, program, ...words.map(String)], { reject: false, ...options });
+async function run(words, { flags = [], ...options } = {}) {
+  const child = execa(process.execPath, [...flags, CLI, ...words.map(String)], { reject: false, ...options });
   const kill = (signal = 'SIGKILL') => {
     child.kill(signal);
     return child;
@@ -32,8 +31,7 @@ async function run(words, { program = CLI, flags = [], ...options } = {}) {
 async function serverAt(folder, id) {
   const [port, web] = [await freePort(), await freePort()];
   const words = ['server', '--id', id, '--port', port, '--data-dir', join(folder, id)];
-  return (more = [], program = CLI) =>
-    run([...words, ...(program === CLI ? ['--web', web] : []), ...more], { program });
+  return (more = []) => run([...words, '--web', web, ...more]);
 }
 
 async function deviceOf(folder, servers, options = {}) {
@@ -95,27 +93,6 @@ test.each([
   await device.synced();
   expect([await stored(restored, 'n'), await device.collection('').get('n')]).toEqual([count, count]);
   expect(device.problems.map(({ kind }) => kind)).toEqual(problems);
-});
-
-test('writes of devices wait until a released peer is upgraded', async () => {
-  const folder = scratch();
-  const [startOld, startNew] = [await serverAt(folder, 'old'), await serverAt(folder, 'new')];
-  const old = await startOld([], releaseWithGroups());
-  await runHere(['put', 'menu', 'tea', '--at', old.at]);
-  const server = await startNew(['--peer', `old=${old.at}`]);
-  await eventually(async () => expect(await stored(server, 'menu')).toBe('tea'));
-  const device = await deviceOf(folder, [server.web]);
-  const write = await device.counters('').increment('n');
-  await eventually(() => expect(device.status.error?.code).toBe('ERR_VERSION_MISMATCH'));
-  expect([await device.collection('').get('menu'), await stored(server, 'n'), device.status.pending]).toEqual([
-    'tea',
-    '',
-    1,
-  ]);
-  await old.kill('SIGTERM');
-  const upgraded = await startOld();
-  await write.replicated(2);
-  expect(await stored(upgraded, 'n')).toBe('1');
 });
 
 test('a cluster passes its web options on, and verifies after a device has changed servers', async () => {

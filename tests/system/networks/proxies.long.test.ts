@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { libraryOf } from '../releases/released.js';
+import { lastRelease } from '../releases/released.js';
 import { AT_DEPOT, AT_TILL, hasWorld, PATIENCE, printed, program, salesAt, sell, World } from './world.js';
 
 /* The commands and configurations of the page "Networks", as they are printed. */
@@ -126,12 +126,8 @@ describe.skipIf(!hasWorld)('an office behind an ingress', () => {
     expect(log()).not.toContain('was lost');
   });
 
-  test.each([
-    ['0.5.0', 'c1a6ee94'],
-    ['0.6.0', '8a5f8edc'],
-    ['0.7.0', '4a79b3f8'],
-  ])('that runs %s is reached through a proxy, and reaches this release', async (_, commit) => {
-    const cli = libraryOf(commit, 'main.cjs');
+  test('that runs the last release is reached through a proxy, and reaches this one', async () => {
+    const cli = lastRelease();
     const newTill = await World.start({ officeCli: cli });
     await newTill.startDepot();
     await newTill.startNginx(printed('ssl_preread'));
@@ -139,7 +135,6 @@ describe.skipIf(!hasWorld)('an office behind an ingress', () => {
     await newTill.startTill(`--peer depot=depot.example.com:443 --proxy ${PROXY}`);
     await newTill.expectSync('1');
 
-    // The office advertises an address that the earlier release cannot use.
     const oldTill = await World.start({ tillCli: cli });
     await oldTill.startDepot('--web 7080 --web-host 127.0.0.1 --web-links --advertise wss://depot.example.com');
     await oldTill.startTill();

@@ -7,27 +7,21 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
 import { SILENT_LOG } from '../../../src/base/log.js';
 import { promised } from '../../../src/base/outcome.js';
-import { type Bundle, openBundle } from '../../../src/client/bundle/bundle.js';
-import { importBundle } from '../../../src/client/bundle/import.js';
 import type { LogReply, Status, StoreReply } from '../../../src/kv/core/messages/admin.js';
 import type { ReadReply, WriteReply } from '../../../src/kv/core/messages/messages.js';
 import type { Write } from '../../../src/kv/core/model/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { Procedures } from '../../../src/kv/machine/procedures.js';
-import { METHODS, type ReplyForm } from '../../../src/rpc/services.js';
 import { type RunningReplica, startReplica } from '../../../src/server/replica.js';
-import { bytesIn } from '../../client/bundle/memory.js';
-import { RawClient, type RawReply, readReply } from '../../rpc/raw-client.js';
 
 /*
- * Compatibility with earlier versions: their data opens unchanged, their clients are served, and their peers and
- * bundles are refused with the reason. Version 2 of the protocol had no operations but put and delete, version 3 no
- * merges and batches, version 4 no time to live.
+ * The data directories of versions before the first release open unchanged. Version 2 of the protocol had no operations but
+ * put and delete, version 3 no merges and batches, version 4 no time to live.
  *
  * `protocol-N/` was made by a version with protocol N. `data.tar.gz` is a data directory with a log, compacted writes,
  * a resubmitted write and a retired replica. Except for version 3 it also has a checkpoint and an interrupted transfer.
  * For version 4 it has merges and batches in log, checkpoint and transfer, both compacted and resubmitted. `data.json`
- * is what it showed, `bundle` its bundle, and `frames.json` the calls as its client sent them.
+ * is what it showed.
  */
 
 interface Shown {
@@ -38,8 +32,6 @@ interface Shown {
   readonly retired: readonly string[];
 }
 
-type CallName = 'pull' | 'news' | 'put' | 'get' | 'write' | 'batch';
-
 /** What a version left behind. */
 function leftBy(protocol: number) {
   const made = fileURLToPath(new URL(`./protocol-${protocol}/`, import.meta.url));
@@ -47,8 +39,6 @@ function leftBy(protocol: number) {
   return {
     protocol,
     shown: json('data.json') as Shown,
-    frames: json('frames.json') as Readonly<Partial<Record<CallName, string>>>,
-    bundle: readFileSync(join(made, 'bundle')),
     archive: join(made, 'data.tar.gz'),
   };
 }
@@ -136,12 +126,6 @@ async function textOf(key: string): Promise<string> {
   return reply.kind === 'found' ? new TextDecoder().decode(reply.value) : reply.kind;
 }
 
-/** Of another version it may be one that can be read: then it is refused when it is offered. */
-async function take(bundle: Buffer): Promise<void> {
-  const opened = await promised<Bundle>((done) => openBundle(bytesIn(bundle), done));
-  await promised<void>((done) => importBundle(replica.driver.bundles, opened, done));
-}
-
 /** What it claims now that it has another incarnation. */
 function claimedBy({ shown: { seen } }: Left): string {
   return seen.replace(/^(a#1:\d+)/, '$1 a#2:0');
@@ -182,44 +166,6 @@ describe.each([2, 3, 4].map(leftBy))('of protocol $protocol', (left) => {
     const others = (lines: readonly string[]) => lines.filter((line) => !/^(count|lock|of-c|v)=/.test(line));
     expect(others(store)).toEqual(others(claimed));
     expect(log.slice(0, left.shown.log.length)).toEqual(left.shown.log);
-  });
-
-  test('its bundle is refused, and says of which version it is', async () => {
-    const { bundle, protocol } = left;
-    await expect(take(bundle)).rejects.toMatchObject({
-      code: 'ERR_VERSION_MISMATCH',
-      message: expect.stringMatching(`(the bundle uses protocol|the requester) ${protocol}\\b`),
-    });
-    const damaged = Buffer.from(bundle);
-    damaged.writeUInt8((damaged.at(40) ?? 0) ^ 1, 40);
-    await expect(take(damaged)).rejects.toMatchObject({ code: 'ERR_BUNDLE' });
-    expect((await shown()).seen).toBe(claimedBy(left));
-  });
-
-  async function call(name: CallName): Promise<RawReply> {
-    const { result } = METHODS[name] as ReplyForm<unknown>;
-    const client = await RawClient.connect(replica.listener?.address ?? expect.fail('it does not listen'));
-    client.send(Buffer.from(left.frames[name] ?? '', 'base64'));
-    const reply = readReply(await client.frame(), { result } as ReplyForm<unknown>);
-    client.close();
-    return reply;
-  }
-
-  test.each(['pull', 'news'] as const)('its %s is refused with the reason', async (name) => {
-    expect((await call(name)).value).toBe('ERR_VERSION_MISMATCH');
-    expect((await shown()).seen).toBe(claimedBy(left));
-  });
-
-  test('its clients write and read', async () => {
-    expect((await call('put')).value).toMatchObject({ kind: 'accepted' });
-    expect((await call('get')).value).toMatchObject({ kind: 'found', value: bytes('put') });
-    if (left.frames.write === undefined) return;
-    const before = Number(await textOf('n'));
-    expect((await call('write')).value).toMatchObject({ kind: 'accepted' });
-    expect(await textOf('n')).toBe(`${before + 5}`);
-    if (left.frames.batch === undefined) return;
-    expect((await call('batch')).value).toMatchObject({ kind: 'accepted' });
-    expect([await textOf('of-w'), await textOf('high-of-w')]).toEqual(['batch', '7']);
   });
 });
 

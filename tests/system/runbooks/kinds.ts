@@ -1,5 +1,4 @@
 import { expect } from 'vitest';
-import { RECORD_KEY } from '../../../src/group/postgres/failover/record.js';
 import { Site } from './site.js';
 
 /*
@@ -26,8 +25,7 @@ const KINDS = {
   },
   keys: {
     write: ({ client }, marker) => client.group.keys.put(marker, marker, SLOW),
-    // Members of the first release list the record of the PostgreSQL primary.
-    read: async ({ client }) => (await client.group.keys.list('', SLOW)).filter((key) => key !== RECORD_KEY),
+    read: ({ client }) => client.group.keys.list('', SLOW),
   },
   'an SQL database': sqlKind('shop'),
   'a second SQL database': sqlKind('Audit.2'),

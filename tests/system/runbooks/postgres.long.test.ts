@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { MISSING } from '../../group/postgres/installed.js';
-import { releaseWithGroups } from '../releases/released.js';
+import { lastRelease } from '../releases/released.js';
 import { expectAll, expectWorking, filledSite, writeAll } from './kinds.js';
 import { IDS } from './site.js';
 
@@ -92,8 +92,8 @@ describe.skipIf(MISSING !== null)('with PostgreSQL', { timeout: 600_000 }, () =>
     await expectWorking(site, ['one', 'two']);
   });
 
-  test('members of the first release with groups are upgraded one at a time', async () => {
-    const site = await filledSite(WORDS, { kinds, program: releaseWithGroups() });
+  test('members of the last release are upgraded one at a time', async () => {
+    const site = await filledSite(WORDS, { kinds, program: lastRelease() });
     const markers = ['one'];
     for (const id of IDS) {
       await site.stop([id]);

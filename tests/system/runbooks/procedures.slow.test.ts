@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { describeLong, onlyLong } from '../../support/length.js';
-import { releaseWithFormat3, releaseWithGroups } from '../releases/released.js';
+import { lastRelease } from '../releases/released.js';
 import { expectWorking, filledSite, writeAll } from './kinds.js';
 import { IDS } from './site.js';
 
@@ -183,32 +183,9 @@ describeLong('in the long run', () => {
     await expectWorking(site, ['one']);
   });
 
-  test('members of the first release with groups are upgraded one at a time', async () => {
-    const program = releaseWithGroups();
+  test('a backup of the last release restores, and returning members of that release leave their group', async () => {
+    const program = lastRelease();
     const site = await filledSite([], { program });
-    const file = join(site.folder, 'old.backup');
-    expect(await site.run(['backup', file], ['a'])).toMatchObject({
-      status: 3,
-      out: expect.stringMatching(/^omitted group shop/m),
-    });
-    const markers = ['one'];
-    for (const id of IDS) {
-      await site.stop([id]);
-      await site.start([id]);
-      await writeAll(site, `after${id}`);
-      markers.push(`after${id}`);
-    }
-    await expectWorking(site, markers);
-  });
-
-  test('data directories of that release are moved and upgraded in one step', async () => {
-    await moveAll(await filledSite([], { program: releaseWithGroups() }));
-  });
-
-  test('a backup of release 63b92299 restores, and returning members of that release leave their group', async () => {
-    const program = releaseWithFormat3();
-    // The archive of that release lacks the program that runs SQLite.
-    const site = await filledSite([], { program, kinds: ['store', 'permissions', 'tree', 'keys'] });
     const file = join(site.folder, 'old.backup');
     await execa(process.execPath, [
       program,
@@ -230,20 +207,5 @@ describeLong('in the long run', () => {
       await site.must(['group', 'add', site.at(id)], ['a']);
     }
     await expectWorking(site, ['one']);
-  });
-
-  test('backups of the first release with groups restore, and that release imports a new backup', async () => {
-    const program = releaseWithGroups();
-    const site = await filledSite();
-    const [old, current] = ['old', 'current'].map((name) => join(site.folder, name));
-    const released = (...words) =>
-      execa(process.execPath, [program, ...words, '--at', site.at('a'), '--tls-cert', site.certOf('user-root')]);
-    await released('backup', old);
-    await site.must(['backup', current], ['b']);
-    expect((await released('import', current)).stdout).toMatch(/^from b#/);
-    await site.lose(IDS);
-    expect(await site.must(['restore', old, '--data-dir', site.dataDir('a')])).not.toContain('group');
-    await site.start(['a']);
-    expect(await site.must(['get', 'mark/one'], ['a'])).toBe('one\n');
   });
 });

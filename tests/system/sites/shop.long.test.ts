@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { pageOf } from '../../support/as-printed.js';
-import { releaseWithFormat5 } from '../releases/released.js';
+import { lastRelease } from '../releases/released.js';
 import { hasNetworks, Machine } from './network.js';
 
 /*
@@ -91,7 +91,7 @@ test.runIf(hasNetworks)(
   async () => {
     const [router, office, ...machines] = await Promise.all(Array.from({ length: 6 }, () => Machine.start()));
     const [ofDepot, ofTill7, ofTill8, ofVan] = machines;
-    const ofAnnex = await Machine.start(releaseWithFormat5());
+    const ofAnnex = await Machine.start(lastRelease());
     router.addSwitch('head', '10.1.0.254/24');
     router.addSwitch('shop', '10.2.0.254/24');
     router.addSwitch('road', '192.168.9.254/24');
@@ -155,15 +155,11 @@ test.runIf(hasNetworks)(
     const fleet = async () => {
       const { stdout } = await ofDepot.spawn(`barista fleet --json --at $DEPOT --tls-cert ${depot.cert}`, ENV);
       const rows = stdout.split('\n').map((line) => JSON.parse(line));
-      const summaryOf = ({ state, release, notices }) =>
-        [
-          state,
-          ...(release === null ? ['unknown'] : []),
-          ...(notices.some(({ code }) => code === 'certificate') ? ['ending'] : []),
-        ].join(' ');
+      const summaryOf = ({ state, notices }) =>
+        [state, ...(notices.some(({ code }) => code === 'certificate') ? ['ending'] : [])].join(' ');
       return Object.fromEntries(rows.map((row) => [row.id, summaryOf(row)]));
     };
-    const truth = { annex: 'connected unknown' };
+    const truth = { annex: 'connected' };
     const expectFleet = (ids, summary) => {
       for (const id of ids) truth[id] = summary;
       return expect.poll(fleet, { ...PATIENCE, interval: 2_000 }).toEqual(truth);

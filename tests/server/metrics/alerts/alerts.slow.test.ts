@@ -4,7 +4,6 @@ import { describe, expect, test } from 'vitest';
 import { MISSING } from '../../../group/postgres/installed.js';
 import { pageOf } from '../../../support/as-printed.js';
 import { isLong } from '../../../support/length.js';
-import { releaseWithSkips } from '../../../system/releases/released.js';
 import {
   ALL,
   FAULTS,
@@ -244,23 +243,5 @@ describe.runIf(HAS_PROMTOOL).concurrent('the alerts', () => {
       return { ...cutOff, replicas: { ...replicas, [follower]: cutOff.replicas[follower] } };
     });
     await replayBeside(['BaristaBackupOld', 'BaristaGroupStands'], [{ scrape, minutes: 91 }], () => [silent(90)], 30);
-  });
-
-  test('match the members of a group by name while one runs release 0.3.0', async () => {
-    const [healthy, faulty] = await watching(async (cluster) => {
-      await cluster.startGroup([], { a: releaseWithSkips() });
-      const healthy = await untilLed(cluster);
-      await Promise.all([cluster.stop('b'), cluster.stop('c')]);
-      return [healthy, await cluster.until((now) => valuesOf(now, 'a', 'barista_group_has_leader')[0] === 0)];
-    });
-    expect(valuesOf(faulty, 'a', 'barista_group_info')).toEqual([]);
-    const cutOff = { ...healthy, replicas: { ...healthy.replicas, a: faulty.replicas.a } };
-    const clusters = { own: [healthy, cutOff, faulty].map((scrape) => ({ scrape, minutes: 5 })) };
-    const alertname = 'BaristaGroupStands';
-    const checks = [silent(9, { alertname }), { minute: 14, expr: firing({ alertname, group: 'shop' }), holds: true }];
-    await replay(
-      [alertname],
-      Object.entries(LAYOUTS).map(([name, layout]) => ({ name, layout, clusters, checks })),
-    );
   });
 });

@@ -52,11 +52,11 @@ export class Watched {
   #clientTime = 0;
 
   /** Starts a replica, or starts it again at the same port. */
-  async start(id: string, words: readonly string[] = [], program = CLI): Promise<void> {
+  async start(id: string, words: readonly string[] = []): Promise<void> {
     const port = this.servers.get(id)?.port ?? (await freePort());
     const own = ['--id', id, '--port', `${port}`, '--metrics-port', '0', '--data-dir', this.dataDir(id), '--lifeline'];
     const options = { reject: false, ipc: true, stdin: 'pipe', cwd: this.folder } as const;
-    const child = execa(process.execPath, ['--require', MACHINE, program, 'server', ...own, ...words], options);
+    const child = execa(process.execPath, ['--require', MACHINE, CLI, 'server', ...own, ...words], options);
     this.servers.set(id, { child, port });
     const signal = AbortSignal.timeout(PATIENCE_MS);
     const [line] = await once(createInterface({ input: child.stdout }), 'line', { signal });
@@ -92,9 +92,9 @@ export class Watched {
     );
   }
 
-  /** Starts a, b and c, without links, as the group `shop`. `programs` names those that run another release. */
-  async startGroup(words: readonly string[] = [], programs: Readonly<Record<string, string>> = {}): Promise<void> {
-    await Promise.all(['a', 'b', 'c'].map((id) => this.start(id, ['--group', 'shop', ...words], programs[id])));
+  /** Starts a, b and c, without links, as the group `shop`. */
+  async startGroup(words: readonly string[] = []): Promise<void> {
+    await Promise.all(['a', 'b', 'c'].map((id) => this.start(id, ['--group', 'shop', ...words])));
     await this.run('group', 'init', ...this.at('a', 'b', 'c'));
   }
 

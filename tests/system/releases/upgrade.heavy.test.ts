@@ -1,0 +1,165 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { MISSING } from '../../group/postgres/installed.js';
+import { openMixed } from './opened.js';
+import { startPostgres } from './stories/engines.mjs';
+import { hubOf } from './stories/hub.mjs';
+
+/* The last release is upgraded one process at a time. In between, each kind of link carries writes in both directions. */
+
+const IDS = ['a', 'b', 'c'];
+const TERMS = '--retry-window 1s';
+const SLOW = { timeoutMs: 60_000 };
+
+/** Starts three replicas of the last release. `upgrade` replaces one of them in `replicas`. */
+async function cluster(options = '') {
+  const { old, now } = openMixed();
+  const replicas = {};
+  for (const id of IDS) {
+    const peers = Object.values(replicas).map(({ peer }) => peer);
+    replicas[id] = await old.start(id, `${options} ${peers.join(' ')}`);
+  }
+  const upgrade = async (id, meanwhile) => {
+    await replicas[id].stop();
+    await meanwhile?.();
+    replicas[id] = await now.start(id, options);
+  };
+  const endpoints = IDS.map((id) => replicas[id].at);
+  return { old, now, replicas, upgrade, endpoints };
+}
+
+test('a cluster loses nothing, and the clients of both releases do not notice', async () => {
+  const { old, now, replicas, upgrade, endpoints } = await cluster();
+  const written = {};
+  let isOver = false;
+  const writers = Object.entries({ old, now }).map(async ([name, shop]) => {
+    const client = shop.closing(await (await shop.library('./client')).connect({ endpoints, ...SLOW }));
+    const session = client.session();
+    for (let i = 1; !isOver; i++) {
+      await session.put(`${name}/${i}`, 'sold');
+      await session.increment(`count/${name}`, 1);
+      Object.assign(written, { [`${name}/${i}`]: 'sold', [`count/${name}`]: `${i}` });
+      await pause(20);
+    }
+  });
+
+  for (const id of IDS) {
+    await upgrade(id);
+    for (const { id: writer, session } of Object.values(replicas)) {
+      await (await session.put(`after-${id}/${writer}`, 'x')).replicated(3, SLOW);
+      written[`after-${id}/${writer}`] = 'x';
+    }
+  }
+  isOver = true;
+  await Promise.all(writers);
+  for (const id of IDS) await replicas[id].shows(written);
+  await replicas.a.verify();
+});
+
+test.each([
+  ['old', 'now'],
+  ['now', 'old'],
+])('a server that is %s serves a device, a new replica and commands that are %s', async (...names) => {
+  const shops = openMixed();
+  const [first, second] = names.map((name) => shops[name]);
+  const web = await first.portOf('web');
+  const office = await first.start('office', `${TERMS} --web ${web}`);
+  const open = async (shop) => {
+    const { openDevice, withAttachments } = await shop.library('./device');
+    const options = { name: 'pad', dataDir: shop.path('pad'), servers: [`http://127.0.0.1:${web}`], follow: [''] };
+    return shop.closing(await openDevice({ ...options, attachments: withAttachments() }));
+  };
+  let device = await open(second);
+  const sales = Array.from({ length: 300 }, (_, i) => [`sale/${i}`, crypto.randomUUID().repeat(30)]);
+  await Promise.all(sales.map(([key, value]) => device.collection('').put(key, value)));
+  await (await device.attachments('').put('photo', new Blob(['a roof']))).uploaded();
+  await device.synced();
+  await office.compact();
+
+  // The till begins with a snapshot, and goes on with the log.
+  const till = await second.start('till', `${TERMS} ${office.peer}`);
+  await expect.poll(async () => (await till.client.session().get('sale/299')).value).toBe(sales[299][1]);
+  await second.run(`increment sold 1 --replicated 2 --at ${office.at} --timeout 60s`);
+  await first.run(`increment sold 2 --replicated 2 --at ${till.at} --timeout 60s`);
+  await expect.poll(() => device.counters('').get('sold')).toBe(3);
+  await expect.poll(async () => (await till.attempt('attachment get photo -')).stdout).toBe('a roof');
+
+  // The device is upgraded, or restarted, with a pending write.
+  device.pause();
+  await device.counters('').increment('sold', 4);
+  await device.close();
+  device = await open(shops.now);
+  await device.synced();
+  const photo = (await office.session.get('photo')).value;
+  for (const replica of [office, till]) await replica.shows({ ...Object.fromEntries(sales), photo, sold: '7' });
+  for (const replica of [office, till]) await replica.verify();
+});
+
+test('a group keeps its keys, nodes and rows, and takes more under a leader of either release', async () => {
+  const { old, replicas, upgrade, endpoints } = await cluster('--group shop --sql');
+  const run = (line) => old.run(`${line} --at ${endpoints.join()} --timeout 60s`);
+  const written = [];
+  const write = async (name, { client: { group } }) => {
+    await group.keys.put(name, name, SLOW);
+    await group.tree.put(`/${name}`, name, SLOW);
+    await group
+      .sql('shop')
+      .exec(`create table if not exists orders(name); insert into orders values ('${name}')`, SLOW);
+    written.push(name);
+  };
+  await run('group init');
+  await write('before', replicas.a);
+
+  for (const [i, id] of IDS.entries()) {
+    await upgrade(id, () => write(`without-${id}`, replicas[IDS[(i + 1) % 3]]));
+    for (const leader of ['c', 'a']) {
+      await run(`group move-leader ${leader}`);
+      for (const through of ['a', 'c']) await write(`${id}-${leader}-${through}`, replicas[through]);
+    }
+  }
+
+  for (const id of IDS) {
+    // Reads are linearizable, so the leader's own state answers them.
+    await run(`group move-leader ${id}`);
+    const { group } = replicas[id].client;
+    expect(await group.sql('shop').all('select name from orders', [], SLOW)).toEqual(written.map((name) => ({ name })));
+    for (const name of written) {
+      expect(await group.keys.get(name, SLOW)).toMatchObject({ value: name, version: 1 });
+      expect(await group.tree.get(`/${name}`, SLOW)).toMatchObject({ value: name });
+    }
+  }
+});
+
+test.runIf(MISSING === null).each([
+  ['worker', 'a', 'b'],
+  ['a', 'b', 'worker'],
+])('a hub loses and repeats nothing, if it is upgraded in the order %s, %s, %s', async (...order) => {
+  const { old, now } = openMixed();
+  const engine = await startPostgres(old);
+  const [oldHub, hub] = [hubOf(old, engine), hubOf(now, engine)];
+  await oldHub.run('init');
+  await oldHub.add('shop --archive sale/');
+  await oldHub.run('put stock 100');
+  const running = { worker: await oldHub.serve() };
+  const site = `--cluster shop ${hub.uplink()}`;
+  running.a = await old.start('a', site);
+  await hub.has({ stock: '100' });
+  running.b = await old.start('b', `${site} ${running.a.peer}`);
+  // The old worker keeps running on the new schema.
+  await hub.run('init');
+
+  const [values, archived] = [{ stock: '100' }, {}];
+  for (const name of order) {
+    await running[name].stop();
+    running[name] = await (name === 'worker' ? hub.serve() : now.start(name, site));
+    await (name === 'a' ? oldHub : hub).run(`put price ${name}`);
+    for (const id of ['a', 'b']) await running[id].session.increment('stock', -1);
+    await running.a.session.put(`sale/${name}`, 'tea');
+    await hub.has({ ...Object.assign(values, { price: name, stock: `${values.stock - 2}` }), [`sale/${name}`]: 'tea' });
+    await running.a.session.delete(`sale/${name}`);
+    await hub.has(Object.assign(archived, { [`sale/${name}`]: 'tea' }), 'archive');
+    for (const id of ['a', 'b']) await running[id].shows(values);
+  }
+  await hub.has(values);
+  await expect.poll(() => hub.run('status --behind 1m').then(() => 'caught up')).toBe('caught up');
+});

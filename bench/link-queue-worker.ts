@@ -60,7 +60,7 @@ async function serve(number: number, sender: Sender): Promise<string> {
   else if (sender === 'site') return serveHub(number, at);
   else {
     const web = { listen: `${at}:${PORTS.web}`, open: true };
-    const replica = await openReplica({ id: 'office', listen: `${at}:${PORTS.replica}`, web });
+    const replica = await openReplica({ id: 'office', listen: `${at}:${PORTS.replica}`, web, insecure: true });
     const values = replica.session().collection('', binary);
     let found = 0;
     counters.set(number, async () => {
@@ -117,6 +117,7 @@ async function fill({
     await openReplica({
       ...replica,
       listen: `${own}:${PORTS.replica}`,
+      insecure: true,
       advertise,
       peers: [`${host}:${PORTS.replica}`],
     });

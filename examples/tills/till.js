@@ -18,7 +18,7 @@ import { json, openReplica } from 'barista';
  *   safe                     waits until a second replica has the last order
  */
 
-const USAGE = 'usage: node till.js DIR --listen PORT|HOST:PORT [--peer HOST:PORT]...';
+const USAGE = 'usage: node till.js DIR --listen PORT|HOST:PORT [--peer HOST:PORT]... [--insecure]';
 const HELP = 'restock ITEM COUNT, sell ITEM COUNT, stock, orders, safe';
 
 /** Parses a count. */
@@ -90,14 +90,14 @@ class Till {
 
 async function main() {
   const { values, positionals } = parseArgs({
-    options: { listen: { type: 'string' }, peer: { type: 'string', multiple: true, default: [] } },
+    options: { listen: { type: 'string' }, insecure: { type: 'boolean', default: false }, peer: { type: 'string', multiple: true, default: [] } },
     allowPositionals: true,
   });
   const [dir, ...more] = positionals;
   if (dir === undefined || more.length > 0 || values.listen === undefined) throw new Error(USAGE);
   const listen = /^\d+$/.test(values.listen) ? Number(values.listen) : values.listen;
   const name = basename(resolve(dir));
-  const replica = await openReplica({ id: name, dataDir: dir, listen, peers: values.peer, cluster: 'tills' });
+  const replica = await openReplica({ id: name, dataDir: dir, listen, insecure: values.insecure, peers: values.peer, cluster: 'tills' });
   try {
     console.log(`${name} at ${replica.address.host}:${replica.address.port}`);
     const till = new Till(replica, name);

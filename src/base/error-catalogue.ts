@@ -324,7 +324,7 @@ export const CATALOGUE = {
     advice:
       'Start it with --new-incarnation (openReplica: newIncarnation), which keeps its data. A group member ' +
       'then needs barista group init or replace. If the original is still in use, also give the copy ' +
-      'another ID.',
+      'another ID: it then syncs only with the peers that you name.',
   },
   ERR_LOCKED: {
     when: 'Another process is using the data directory.',

@@ -45,6 +45,8 @@ export interface DataOptions {
 export interface Data {
   readonly storage: FlushedStorage<KvOperation>;
   readonly links: LinkStore;
+  /** True if the data is lost when the replica stops. Simulated storage outlasts that. */
+  readonly isInMemory?: true;
   /** The incarnation that the data took when it was last opened with `newIncarnation`; absent if it never was. */
   readonly reopenedAs?: number | undefined;
   /** The configured id, or the one that the replica has switched to since. */
@@ -70,7 +72,7 @@ function freshIncarnation(): number {
 export async function openData(options: DataOptions, log: Log, metrics?: Metrics): Promise<Data> {
   const incarnation = options.incarnation ?? freshIncarnation();
   return options.dataDir === null
-    ? dataInMemory(options.id as ReplicaId, incarnation)
+    ? { ...dataInMemory(options.id as ReplicaId, incarnation), isInMemory: true }
     : dataOnDisk(options, options.dataDir, incarnation, log, metrics);
 }
 

@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import type { Address } from '../base/address.js';
 import type { Log } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import type { Done } from '../base/outcome.js';
@@ -6,6 +7,7 @@ import type { Random } from '../base/random.js';
 import type { Clock, Timers } from '../base/time.js';
 import type { Asking } from '../kv/core/messages/calls.js';
 import type { KvOperation } from '../kv/machine/kv.js';
+import { isExposed } from '../net/exposure.js';
 import { monotonicMs, systemClock, systemTimers } from '../net/system.js';
 import { ReplicaConnection, type ReplicaConnectionOptions } from '../rpc/client.js';
 import { type Listener, type ListenOptions, listen } from '../rpc/server.js';
@@ -30,6 +32,8 @@ export interface Environment {
   /** Returns the files that hold the content of attachments. */
   openFiles(options: DataOptions): Files;
   connect(options: ReplicaConnectionOptions): StoreConnection;
+  /** True if other machines could connect to a port at the address. */
+  readonly isExposed: (address: Address) => Promise<boolean>;
   listen(options: ListenOptions, done: Done<Listener>): void;
 }
 
@@ -42,5 +46,6 @@ export const SYSTEM: Environment = {
   openData,
   openFiles: ({ dataDir }) => (dataDir === null ? new MemoryFiles() : new DiskFiles(dataDir)),
   connect: (options) => new ReplicaConnection(options),
+  isExposed,
   listen,
 };

@@ -40,9 +40,7 @@ export function greeting(
   return [
     `Replica ${id} is listening on ${formatAddress(listening)}${isOpen ? ', and anyone who can connect may read and write' : ''}.`,
     ...(tls === null ? [] : ['It requires TLS, and authenticates callers.']),
-    dataDir === null
-      ? 'Its data is in memory, and is lost when it exits. Use --data-dir DIR to persist it.'
-      : `It stores its data in ${dataDir}.`,
+    dataDir === null ? 'Its data is in memory, and is lost when it exits.' : `It stores its data in ${dataDir}.`,
     ...(peers.length === 0 ? [] : [`It syncs with ${peers.map((peer) => peer.id).join(', ')}.`]),
     ...(web === undefined ? [] : [`It serves devices and the HTTP API at ${web}.`]),
     ...(metricsAt === undefined ? [] : [`It serves metrics at http://${formatAddress(metricsAt)}/metrics.`]),

@@ -28,6 +28,7 @@ import { openStore, type Store } from './assembly/store.js';
 import type { AttachmentService } from './attachments/service.js';
 import { CertificateWatch, logCertificateNotices } from './certificates.js';
 import { type Environment, SYSTEM } from './environment.js';
+import { checkPorts, refusalToServe } from './protection.js';
 import type { Web } from './web/web.js';
 
 /** A replica in this process. */
@@ -84,6 +85,7 @@ export async function startReplica(
   if (onWeb !== undefined && options.tls == null)
     throw (await import('../net/tunnel.js')).needsCertificates(onWeb.address);
   if (options.discover === true) (await import('./discovery/start.js')).checkDiscovery(options);
+  await checkPorts(options, environment);
   const assembly = new Assembly(options, environment);
   try {
     return await openParts(assembly);
@@ -178,12 +180,14 @@ async function watchDisk(assembly: Assembly, { driver }: Store, dataDir: string)
 
 async function openWeb(
   assembly: Assembly,
-  { driver, machine, attachments, certificates }: Store,
+  { data, driver, machine, attachments, certificates }: Store,
   service: Answering<KvOperation, Uint8Array>,
 ): Promise<Web> {
   const { options, environment, opened } = assembly;
   const { Web } = await import('./web/web.js');
   if (assembly.isClosed) throw new BaristaError('ERR_CLOSED', `replica ${options.id} was closed`);
+  const refusal = refusalToServe(options, data.storage);
+  if (refusal !== null) throw refusal;
   opened.web ??= assembly.add(
     new Web({
       driver,

@@ -207,6 +207,7 @@ export class ReplicaNode {
       openFiles: () => this.#files,
       connect: ({ address }) =>
         new MemoryConnection(network, machine, formatAddress(address), () => find(address)?.listening ?? null),
+      isExposed: async () => false,
       listen: ({ service }, done) => {
         this.listening = { machine, service };
         const load = { connections: 0, heldBytes: 0 };

@@ -503,6 +503,7 @@ describe('status', () => {
       'unmet hub',
       'seen till 7#1:1',
       'link hub=[::1]:7071 -',
+      'storage memory, lost on exit',
     ];
     expect(await barista(['status', '--at', at])).toMatchObject(done(`${facts.join('\n')}\n`));
 
@@ -524,6 +525,7 @@ describe('status', () => {
       waitsFor: [],
       unsent: 1,
       unmet: ['hub'],
+      inMemory: true,
       retired: [],
       lacks: [],
       seen: [{ id: 'till 7', incarnation: 1, time: 1 }],

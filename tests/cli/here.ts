@@ -69,7 +69,11 @@ export async function replicaHere(words) {
       onShutdown: () => undefined,
     });
   };
-  await runProgram(['server', ...words], { ...ELSEWHERE, server }, { out: say, error: say });
+  await runProgram(
+    ['server', ...(words.includes('--data-dir') ? [] : ['--in-memory']), ...words],
+    { ...ELSEWHERE, server },
+    { out: say, error: say },
+  );
   if (replica === undefined) throw new Error(`no replica started: ${said}`);
   const { host, port } = replica.listener.address;
   const end = memoize(() => new Promise((resolve) => replica.close(resolve)));

@@ -34,7 +34,7 @@ async function shown(words: readonly string[], awaited: RegExp): Promise<string>
 }
 
 test.skipIf(!hasTerminal)('a server prints where it listens, what it stores and what to try', async () => {
-  const text = await shown(['server', '--id', 's1'], /Ctrl-C to stop/);
+  const text = await shown(['server', '--id', 's1', '--in-memory'], /Ctrl-C to stop/);
   expect(text).toMatch(/^Replica s1 is listening on 127\.0\.0\.1:\d+\.$/m);
   expect(text).toContain('Its data is in memory');
   expect(text).not.toContain('{');
@@ -55,5 +55,7 @@ test.skipIf(!hasTerminal)('a server logs sentences, or JSON lines with --json', 
   const text = await shown(server, /replica s1: /);
   expect(text).toContain(`It stores its data in ${folder}.\nIt syncs with s2.`);
   expect(text).toMatch(/^\d\d:\d\d:\d\d replica s1: .*127\.0\.0\.1:1.* \(ERR_CONN\)$/m);
-  expect(await shown(['server', '--id', 's3', '--json'], /"event"/)).toMatch(/^\{"event":"listening","host"/m);
+  expect(await shown(['server', '--id', 's3', '--in-memory', '--json'], /"event"/)).toMatch(
+    /^\{"event":"listening","host"/m,
+  );
 });

@@ -5,7 +5,7 @@ import { start } from '../cli/running.js';
 
 /** Runs a command until the test ends. `first` is its first line of JSON, and `next` waits for a later one. */
 export async function running(words, env = {}) {
-  const child = start([...words, '--json'], { timeout: 0, env });
+  const child = start([...words, '--json'], { timeout: 0, env: { BARISTA_IN_MEMORY: 'true', ...env } });
   onTestFinished(async () => {
     child.kill();
     await child;

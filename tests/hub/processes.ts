@@ -16,7 +16,8 @@ export class Daemon {
   said = null;
 
   constructor(words, program = CLI, env = {}) {
-    this.env = env;
+    // A server with --data-dir overrides the variable, and an earlier release ignores it.
+    this.env = { BARISTA_IN_MEMORY: 'true', ...env };
     this.words = words;
     this.program = program;
     onTestFinished(() => this.kill());

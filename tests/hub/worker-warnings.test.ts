@@ -22,7 +22,7 @@ test('a worker warns if it cannot store again the credentials that the database 
 test('a worker warns if its metrics lack the sites', async () => {
   const warn = vi.fn();
   const worker = { engineError: null, connections: 0, tally: { heldBytes: 0, rows: 0, feedEntries: 0, calls: [] } };
-  const server = metricsServer(worker, new Proxy({}, { get: () => failing }), { warn });
+  const server = metricsServer(worker, new Proxy({}, { get: () => failing }), { warn }, () => true);
   onTestFinished(() => void server.close());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   expect(await (await fetch(`http://127.0.0.1:${server.address().port}/metrics`)).text()).toContain('engine_up 1');

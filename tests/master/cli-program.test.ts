@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { COMMANDS } from '../../master/commands/commands.js';
 import { runProgram } from '../../src/cli/program.js';
@@ -131,7 +132,8 @@ describe('barista server', () => {
         retryWindowMs: 600_000,
         history: 'pruned',
         antiEntropyMs: 1000,
-        dataDir: null,
+        dataDir: join(process.cwd(), 's1.barista'),
+        hasDefaultDataDir: true,
         procedureFiles: [],
         tls: null,
         metricsAt: null,

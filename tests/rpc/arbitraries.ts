@@ -339,6 +339,7 @@ export const pullRequest = fc.record({
   outside: fc.boolean(),
   compacted: orAbsent(time),
   wantsStarts: orAbsent(fc.constant(true as const)),
+  inMemory: orAbsent(fc.constant(true as const)),
   compare: orAbsent(fc.record({ after: orNull(key), keysMax: count })),
   writesMax: count,
   bytesMax: fc.integer({ min: 1, max: 2 ** 31 - 1 }),
@@ -428,7 +429,13 @@ const comparison = fc.record({
 });
 const standing = fc.record({ base: time, admitsAfter: time, clock: time, members: fc.nat() });
 const report = fc.record({
-  attestations: fc.array(fc.record({ origin, clock: time, held: time, view: time }), { maxLength: 4 }),
+  attestations: fc.array(
+    fc.record(
+      { origin, clock: time, held: time, view: time, inMemory: fc.constant(true as const) },
+      { requiredKeys: ['origin', 'clock', 'held', 'view'] },
+    ),
+    { maxLength: 10 },
+  ),
   retired: fc.array(origin, { maxLength: 3 }),
 });
 
@@ -451,7 +458,7 @@ export const pullBatch = fc.record({
 
 const survey = fc.record({ id: time, writes: vector, whole: vector }, { requiredKeys: ['id', 'writes'] });
 const surveyAnswer = fc.record(
-  { survey: time, member: origin, holds: vector, beyond: vector },
+  { survey: time, member: origin, holds: vector, beyond: vector, inMemory: fc.constant(true as const) },
   { requiredKeys: ['survey', 'member', 'holds'] },
 );
 const surveyNews = fc

@@ -200,7 +200,7 @@ describe('a master', () => {
 
 describe('a server', () => {
   test('prints where it listens, serves, and exits on SIGTERM', async () => {
-    const server = execa(process.execPath, [CLI, 'server', '--id', 'till-7'], { reject: false });
+    const server = execa(process.execPath, [CLI, 'server', '--id', 'till-7', '--in-memory'], { reject: false });
     const line = await nextLine(linesOf(server.stdout));
     expect(JSON.parse(line ?? '')).toMatchObject({ event: 'listening', host: '127.0.0.1', pid: server.pid });
     server.kill('SIGTERM');
@@ -214,7 +214,7 @@ describe('a server', () => {
     const port = address !== null && typeof address === 'object' ? address.port : 0;
     const { stdout, stderr, exitCode } = await execa(
       process.execPath,
-      [CLI, 'server', '--id', '1', '--port', `${port}`],
+      [CLI, 'server', '--id', '1', '--in-memory', '--port', `${port}`],
       {
         reject: false,
       },

@@ -29,7 +29,7 @@ async function openShop({ onTestFinished }, options = {}, openOffice = openRepli
   const peers = [office, till].map(({ address }) => `127.0.0.1:${address.port}`);
   const reopen = (more) => open({ id: 'shop', dataDir, peers, ...more });
   const shop = await reopen(options);
-  await (await shop.session().put('first', 'sale')).replicated(3, { timeoutMs: 30_000 });
+  await (await shop.session().put('first', 'sale')).stable({ timeoutMs: 30_000 });
   return { office, till, shop, reopen, dataDir };
 }
 

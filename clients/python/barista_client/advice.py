@@ -67,7 +67,7 @@ ADVICE: Mapping[str, str] = {
     "ERR_OUTPUT": "Write the output to another location.",
     "ERR_STORAGE": "Free space on the replica's disk, or repair it; the replica retries automatically. A rejected write may still be applied.",
     "ERR_CORRUPT": "Run `barista repair DIR` to see the damage. With --apply it keeps the data before the damage, and the replica fetches the rest from its peers.",
-    "ERR_COPIED": "Start it with --new-incarnation (openReplica: newIncarnation), which keeps its data. A group member then needs barista group init or replace. If the original is still in use, also give the copy another ID.",
+    "ERR_COPIED": "Start it with --new-incarnation (openReplica: newIncarnation), which keeps its data. A group member then needs barista group init or replace. If the original is still in use, also give the copy another ID: it then syncs only with the peers that you name.",
     "ERR_LOCKED": "Connect to the other process as a client (connect), stop it, or choose another directory.",
     "ERR_BUNDLE": "Nothing was imported. Copy the bundle again, or export another.",
     "ERR_BUNDLE_GAP": "Nothing was imported. Import the earlier bundles first, or export a full bundle without --since.",

@@ -152,6 +152,8 @@ Prints one fact per line, with a blank line between replicas:
                             with TLS and an estimate of the packets' headers
   hub-traffic NUMBER bytes sent, NUMBER received
                             the same for the hub
+  storage memory, ...       the replica has no data directory
+  copy under a new ID, ...  it syncs only with the peers that an operator names
   access anyone             the replica is exposed without TLS: anyone who can
                             reach it may read and write
   certificates-end TIME     the earliest expiry of its certificates
@@ -180,10 +182,12 @@ With --json:
      "traffic": {"sentBytes": number, "receivedBytes": number}
    }], "hubTraffic": {"sentBytes": number, "receivedBytes": number},
    "notices": [string], "web": string, "devices": number, "open": true,
+   "inMemory": true, "isCopy": true,
    "certificatesEnd": number, "noticeCodes": [string, one for each notice]}
 A link's "oneWay", "retired", "failures" and "traffic", "hubTraffic", "unsent",
-"unclaimed", "clocks", "notices", "web", "devices", "open" (access anyone) and
-"certificatesEnd" (in Unix milliseconds) are omitted when they do not apply.
+"unclaimed", "clocks", "notices", "web", "devices", "open" (access anyone),
+"inMemory", "isCopy" and "certificatesEnd" (in Unix milliseconds) are omitted
+when they do not apply.
   unclaimed  the last write of each member that the replica shows but does not
              pass on yet, because its sync is unfinished
   clocks     in Unix milliseconds; null for a clock that is not set, and for

@@ -37,6 +37,8 @@ export interface MetadrServerRequest {
   /** The address to listen on; null: it depends on whether all replicas are on this machine. */
   readonly host: string | null;
   readonly dataDir: string | null;
+  /** True to serve other machines. metaDR has no authentication. */
+  readonly insecure?: true;
 }
 
 const SERVER_HELP = `
@@ -60,10 +62,14 @@ export function addMetadrServerCommand(program: Command, run: (request: MetadrSe
       'the address to listen on (default: 127.0.0.1, or 0.0.0.0 if EndPoints names other machines)',
       host,
     )
+    .option('--insecure', 'required beyond loopback, where anyone who can connect may read and write')
     .option('--data-dir <dir>', 'the data directory; without it, data is kept in memory and lost on exit')
     .addHelpText('after', SERVER_HELP)
-    .action((path: string | undefined, options: { readonly host?: string; readonly dataDir?: string }) =>
-      run({ path: path ?? null, host: options.host ?? null, dataDir: options.dataDir ?? null }),
+    .action(
+      (
+        path: string | undefined,
+        options: { readonly host?: string; readonly dataDir?: string; readonly insecure?: true },
+      ) => run({ ...options, path: path ?? null, host: options.host ?? null, dataDir: options.dataDir ?? null }),
     );
 }
 

@@ -3,6 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import type { EntryForm } from '../../formats/entry-reader.js';
 import { LOG_LEVELS, type LogLevel } from '../../server/log.js';
 import { formOf, formOptions } from '../form-options.js';
+import { metricsTokenOption } from '../metrics-options.js';
 import { host, id, oneOf, portOrAny, RepeatedOption, ttl } from '../option-values.js';
 import { rejectInapplicableOptions } from '../subcommand-options.js';
 
@@ -37,6 +38,8 @@ export interface HubFlags {
   readonly tlsKey?: string;
   readonly metricsPort?: number;
   readonly metricsHost: string;
+  readonly metricsTokenFile?: string;
+  readonly insecure?: true;
   readonly logLevel: LogLevel;
   readonly feeds?: readonly string[];
   readonly prefixes?: readonly string[];
@@ -130,6 +133,8 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
     .option('--tls-key <file>', 'its private key (default: in the same file, or beside it as NAME.key)')
     .option('--metrics-port <port>', 'for serve: serve /metrics for Prometheus on this port', portOrAny)
     .option('--metrics-host <host>', 'the address for --metrics-port to listen on', host, '127.0.0.1')
+    .addOption(metricsTokenOption())
+    .option('--insecure', 'for serve: let other machines read the metrics without a token')
     .addOption(
       new Option('--log-level <level>', 'for serve: debug, info, warn or off')
         .argParser(oneOf(LOG_LEVELS))
@@ -178,7 +183,17 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
     } else if (words.length !== needed.length) {
       throw new BaristaError('ERR_OPTION', `hub ${action} takes ${needed.join(' and ') || 'no arguments'}`);
     }
-    const serving = ['host', 'port', 'tlsCert', 'tlsKey', 'metricsPort', 'metricsHost', 'logLevel'];
+    const serving = [
+      'host',
+      'port',
+      'tlsCert',
+      'tlsKey',
+      'metricsPort',
+      'metricsHost',
+      'metricsTokenFile',
+      'insecure',
+      'logLevel',
+    ];
     rejectInapplicableOptions<Action>(command, action, {
       ...Object.fromEntries(serving.map((name) => [name, ['serve'] as const])),
       feeds: ['add'],

@@ -5,11 +5,13 @@ import { requireSchema } from '../../hub/open-engine.js';
 import { type ServerCertificate, Worker } from '../../hub/worker/worker.js';
 import { listenAt } from '../../net/listen.js';
 import { isLoopback } from '../../net/local-network.js';
+import { openMetricsGate } from '../../net/metrics-gate.js';
 import { loadCertificateAndKey } from '../../net/tls/credentials.js';
 import { RECORD_RULES } from '../../server/access/revocation-records.js';
 import { Hangups } from '../../server/hangups.js';
 import { openLog } from '../../server/log.js';
 import { notifyServiceManager } from '../../server/service-manager.js';
+import { metricsTokenIn } from '../metrics-options.js';
 import type { HubRequest } from './hub-command.js';
 
 /** Starts a worker, and announces its address as `barista server` does. It runs until a termination signal. */
@@ -20,6 +22,9 @@ export async function serve(engine: Engine, request: HubRequest): Promise<number
   let worker: Worker | undefined;
   try {
     const certificate = certificateOf(request);
+    const metricsAt = metricsPort === undefined ? null : { host: metricsHost, port: metricsPort };
+    const token = await metricsTokenIn(request.metricsTokenFile);
+    const gate = metricsAt && (await openMetricsGate({ ...metricsAt, token, insecure: request.insecure }));
     // A worker that starts during an outage of the engine must outlast it.
     await requireSchema(engine).catch((thrown) => {
       if (!(thrown instanceof BaristaError && thrown.code === 'ERR_ENGINE')) throw thrown;
@@ -27,12 +32,11 @@ export async function serve(engine: Engine, request: HubRequest): Promise<number
     const started = await Worker.start({ engine, host, port, certificate, rules: RECORD_RULES, log });
     worker = started;
     const metrics =
-      metricsPort === undefined
-        ? null
-        : await listenAt((await import('../../hub/worker/metrics.js')).metricsServer(started, engine, log), {
-            host: metricsHost,
-            port: metricsPort,
-          });
+      gate &&
+      (await listenAt(
+        (await import('../../hub/worker/metrics.js')).metricsServer(started, engine, log, gate),
+        metricsAt,
+      ));
     new Hangups(log).reload(() => {
       const renewed = certificateOf(request);
       if (renewed !== null) started.present(renewed);

@@ -18,6 +18,8 @@ export interface ClusterRequest {
   readonly dataDir: string | null;
   /** The directory with the replicas' certificates; null for no TLS. */
   readonly tls: TlsOptions | null;
+  /** True to open data that has permissions without certificates. */
+  readonly insecure?: true;
   /** True if the replicas also form a group. */
   readonly group: boolean;
   /** The leader election protocol of the group; absent: the stored one, or `raft`. */
@@ -78,6 +80,7 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
     .option('--data-dir <dir>', 'the data directory; without it, data is kept in memory and lost on exit')
     .addOption(tlsCertOption('replicas'))
     .addOption(tlsCaOption())
+    .option('--insecure', 'open data that has users or permissions without certificates')
     .option('--group', 'also initialize a Raft group, with a strongly consistent tree and keys')
     .addOption(orderOption())
     .option('--sql', 'with --group, also host SQL databases')
@@ -111,6 +114,7 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
         basePort: (options['basePort'] as number | undefined) ?? null,
         dataDir: (options['dataDir'] as string | undefined) ?? null,
         tls,
+        ...(options['insecure'] === true && { insecure: true }),
         group: options['group'] === true,
         order: options['order'] as OrderName | undefined,
         sql: options['sql'] === true,

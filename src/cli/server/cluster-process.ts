@@ -50,7 +50,7 @@ export function startReplica(n: number, request: ClusterRequest, before?: Listen
       advice,
     });
   }
-  const data = dataDir === null ? [] : ['--data-dir', join(dataDir, id)];
+  const data = dataDir === null ? ['--in-memory'] : ['--data-dir', join(dataDir, id)];
   const words = [
     'server',
     '--id',
@@ -59,6 +59,7 @@ export function startReplica(n: number, request: ClusterRequest, before?: Listen
     String(port),
     ...data,
     ...(tls === null ? [] : [...tlsArguments(tls), ...clusterArguments(tls, id)]),
+    ...(request.insecure ? ['--insecure'] : []),
     ...(group ? GROUP : []),
     ...(order === undefined ? [] : ['--order', order]),
     ...(sql ? ['--sql'] : []),

@@ -2,9 +2,7 @@ import type { Command } from 'commander';
 import { BaristaError } from '../../base/errors.js';
 import { checkAgreement, type Invitation, type InvitedSettings, readInvitation } from '../../server/invitation/file.js';
 import { inputPath } from '../file-argument.js';
-
-/** The sources of an option's value, in increasing precedence. */
-const SOURCES = ['default', 'config', 'environment', 'cli'];
+import { precedenceOf } from './settings.js';
 
 const ATTRIBUTES: Readonly<Record<keyof InvitedSettings, string>> = {
   id: 'id',
@@ -18,7 +16,7 @@ const ATTRIBUTES: Readonly<Record<keyof InvitedSettings, string>> = {
 /** Sets the options of `barista server` that an invitation supplies. Returns its signed records. */
 export function applyInvitation(command: Command, source: string): Invitation['records'] {
   const invitation = readInvitation(inputPath(source));
-  const rankOf = (attribute: string): number => SOURCES.indexOf(command.getOptionValueSource(attribute) ?? 'default');
+  const rankOf = (attribute: string): number => precedenceOf(command, attribute);
   const flagOf = (attribute: string): string =>
     command.options.find((option) => option.attributeName() === attribute)?.long ?? attribute;
   const settings = Object.entries(ATTRIBUTES) as [keyof InvitedSettings, string][];

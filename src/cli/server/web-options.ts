@@ -50,7 +50,10 @@ export function addWebAccessOptions(command: Command): Command {
     .addOption(
       repeated('--web-write <template>', 'a key prefix that a token may write and read, such as user/{sub}/', 'none'),
     )
-    .option('--web-open', 'let anyone who can connect to the web port read and write')
+    .option(
+      '--web-open',
+      'let anyone who can connect to the web port read and write; beyond loopback it requires --insecure',
+    )
     .option('--web-validate <file>', 'check each write with the default export of this module');
 }
 

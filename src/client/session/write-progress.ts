@@ -88,5 +88,7 @@ function replicationTimeout(
   const message = `the write ${nameStamp(stamp)} succeeded, but after ${timeoutMs} ms is not known to be ${goal}`;
   const here = `it is on ${state.holders.join(', ') || 'none'}`;
   const there = `not known to be on ${state.waitsFor.join(', ') || 'others'}`;
-  return new BaristaError('ERR_TIMEOUT', `${message}: ${here}, and ${there}`, { advice: WRITE_SUCCEEDED });
+  const uncounted =
+    state.inMemory === undefined ? '' : `. Replicas in memory do not count: ${state.inMemory.join(', ')}`;
+  return new BaristaError('ERR_TIMEOUT', `${message}: ${here}, and ${there}${uncounted}`, { advice: WRITE_SUCCEEDED });
 }

@@ -2,6 +2,7 @@ import { createServer, type Server } from 'node:http';
 import prom from 'prom-client';
 import { messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
+import type { MetricsGate } from '../../net/metrics-gate.js';
 import type { Engine } from '../engine.js';
 import { SILENCE_MS_MAX } from '../limits.js';
 import { readStatus, type SiteStatus } from '../status.js';
@@ -66,13 +67,15 @@ export const WORKER_METRICS: readonly Metric[] = [
 ];
 
 /** Returns a server for Prometheus, which does not listen yet. */
-export function metricsServer(worker: Worker, engine: Engine, log: Log): Server {
+export function metricsServer(worker: Worker, engine: Engine, log: Log, admits: MetricsGate): Server {
   // Alerts on a site cannot fire while its metrics are absent.
   const withoutSites = (thrown: unknown): readonly SiteStatus[] => {
     log.warn({}, `the metrics lack the sites: ${messageOf(thrown)}`);
     return [];
   };
-  const server = createServer({ requestTimeout: SILENCE_MS_MAX }, async ({ url = '' }, response) => {
+  const server = createServer({ requestTimeout: SILENCE_MS_MAX }, async (request, response) => {
+    const { url = '' } = request;
+    if (!admits(request, response)) return;
     if (url.split('?')[0] !== '/metrics') return void response.writeHead(404).end('not found; available: /metrics\n');
     // The worker's own metrics matter most while the engine is down.
     const sites = worker.engineError === null ? await readStatus(engine).catch(withoutSites) : [];

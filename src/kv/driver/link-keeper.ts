@@ -91,6 +91,11 @@ interface Kept {
  * asks it to link back, corrects its address for this replica, or falls back to pushing.
  */
 export class LinkKeeper {
+  /**
+   * True for a copy under a new ID. It may be a trial, so it links only the peers that an operator names at either end,
+   * and those that already receive its writes through others.
+   */
+  readonly isCopy: boolean;
   readonly #parts: LinkKeeperParts;
   readonly #kept = new Set<Kept>();
   /** The peers that an operator unlinked. They cannot link themselves again. */
@@ -99,7 +104,8 @@ export class LinkKeeper {
   constructor(peers: readonly Peer[], parts: LinkKeeperParts) {
     this.#parts = parts;
     const { driver, store } = parts;
-    const { links, cut, met = [] } = store.load();
+    const { links, cut, met = [], isCopy = false } = store.load();
+    this.isCopy = isCopy;
     const named = new Set(peers.map(({ id }) => id));
     this.#cut = new Set(cut.filter((id) => !named.has(id)));
     for (const { address, id } of peers) {
@@ -183,6 +189,8 @@ export class LinkKeeper {
       const message = `an operator unlinked replica ${this.#id} from replica ${peer}, and only an operator can link them again, with barista link`;
       return done(fail(new BaristaError('ERR_NOT_LINKED', message)));
     }
+    if (this.isCopy && request.knowsRecipient !== true && !this.peers.includes(peer))
+      return done(fail(copyRefusal(this.#id, peer)));
     const link = this.#parts.driver.linkTo(peer);
     // A working link keeps its address, which may go through a forwarded port. An inbound one-way link reports no
     // error, but its address is unreachable. If it kept that, a peer that has moved would neither be pulled from nor push.
@@ -244,7 +252,12 @@ export class LinkKeeper {
       expectedId !== null || peer === null ? [] : [{ peer, address: addresses.first }],
     );
     try {
-      this.#parts.store.save({ links, cut: [...this.#cut], ...(met.length === 0 ? {} : { met }) });
+      this.#parts.store.save({
+        links,
+        cut: [...this.#cut],
+        ...(met.length === 0 ? {} : { met }),
+        ...(this.isCopy && { isCopy: true }),
+      });
     } catch (thrown) {
       return fail(toBaristaError(thrown, 'ERR_STORAGE'));
     }
@@ -362,6 +375,7 @@ export class LinkKeeper {
           incarnation: incarnationOf(own),
           // Without `by`, the peer replaces its working link. It must learn of this machine to distinguish the two.
           ...(isOthers ? {} : { by: 'peer' as const }),
+          ...((kept.expectedId !== null || driver.knows(origin)) && { knowsRecipient: true as const }),
         };
         reached.link(back, TIMEOUT_MS, (answer) => {
           if (kept.reached !== reached) return;
@@ -423,7 +437,7 @@ export class LinkKeeper {
     timers.after(POLL_MS, () => this.#awaitLink(peer, isThere, until, done));
   }
 
-  #wrongAt(address: Address, { origin, terms }: Status, expectedId: ReplicaId | null): BaristaError | null {
+  #wrongAt(address: Address, { origin, terms, isCopy }: Status, expectedId: ReplicaId | null): BaristaError | null {
     const where = formatAddress(address);
     const id = replicaIdOf(origin);
     const { cluster } = this.#parts;
@@ -435,10 +449,17 @@ export class LinkKeeper {
       const advice = `Link it as ${id}=${where}, or give the address of ${expectedId}.`;
       return new BaristaError('ERR_IDENTITY', `the replica at ${where} is ${id}, not ${expectedId}`, { advice });
     }
+    // A link would make the copy a member here, for which compaction waits.
+    if (isCopy === true && expectedId === null && !this.#parts.driver.knows(origin)) return copyRefusal(id, this.#id);
     if (id !== this.#id) return null;
     const advice = 'Give the address of the other replica. If two replicas have this id, start one under another id.';
     return new BaristaError('ERR_IDENTITY', `the replica at ${where} is ${id} itself, or has its id`, { advice });
   }
+}
+
+function copyRefusal(copy: ReplicaId, peer: ReplicaId): BaristaError {
+  const message = `replica ${copy} is a copy under a new ID, and syncs with replica ${peer} only if an operator links them, with barista link`;
+  return new BaristaError('ERR_NOT_LINKED', message);
 }
 
 function addressesOf(stored: StoredLinks['links'][number] | undefined, named?: Address): PeerAddresses {

@@ -10,11 +10,13 @@ import type { Heard } from '../core/reads/reader.js';
 import type { ReplicaStatus } from '../core/replica/status.js';
 import type { Link } from './link/link.js';
 import type { FlushGate } from './loop/flush-gate.js';
+import type { MemoryReplicas } from './memory-replicas.js';
 
 export interface SurveyHandlerParts {
   readonly core: () => { readonly status: Pick<ReplicaStatus<never, never>, 'standpoint'> };
   readonly clock: Clock;
   readonly gate: FlushGate;
+  readonly memory: MemoryReplicas;
   readonly links: ReadonlyMap<ReplicaId, Pick<Link<never>, 'held' | 'notify'>>;
   /** The awaited writes in `seen` for which replicas beyond the neighbours must be asked; null if there are none. */
   readonly awaited: (seen: VersionVector) => Awaited | null;
@@ -63,7 +65,7 @@ export class SurveyHandler {
     if (this.#relay.size === 0 || this.#isAnswering) return;
     const self = this.#parts.core().status.standpoint;
     const answers = self === null ? [] : this.#relay.answers(self, this.#neighbours, this.#parts.clock.now());
-    if (answers.length > 0) this.#answer(answers);
+    if (answers.length > 0) this.#answer(answers.map((one) => this.#parts.memory.markedFor(one.member, one)));
   }
 
   /** The surveys and answers for a neighbour; null if there are none. */
@@ -97,7 +99,10 @@ export class SurveyHandler {
   #learn(answers: readonly SurveyAnswer[]): void {
     const self = this.#parts.core().status.standpoint;
     if (answers.length === 0 || self === null) return;
-    for (const answer of answers) this.#surveyor.take(answer, self);
+    for (const answer of answers) {
+      this.#parts.memory.takeAnswer(answer);
+      this.#surveyor.take(answer, self);
+    }
     this.#parts.learned();
     // One survey may call for the next.
     this.ask();

@@ -220,6 +220,7 @@ export const writeStateReply: Codec<WriteState> = recordOf<WriteState>('WriteSta
   holders: required(1, list(origin)),
   waitsFor: required(2, list(origin)),
   stable: required(3, bool),
+  inMemory: optional(4, list(origin)),
 });
 
 /* The messages of service KeyValue that read several keys. */

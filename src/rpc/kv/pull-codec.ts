@@ -23,6 +23,7 @@ import { COLUMNS } from '../../net/origin-table.js';
 import { bool, type Codec, enumeration, list, optional, structOf } from '../codec.js';
 import { fleetNews, type WithFleetNews } from '../fleet.js';
 import {
+  bytes,
   bytesMax,
   clusterName,
   count,
@@ -121,6 +122,7 @@ export const pullRequest: Codec<WithFleetNews<PullRequest>> = structOf<WithFleet
   .optional(18, 'compare', compareRequest, ({ compare }) => compare ?? null)
   .optional(19, 'wantsStarts', bool, ({ wantsStarts }) => wantsStarts ?? null)
   .optional(20, 'staged', versionVector, ({ staged }) => staged ?? null)
+  .optional(25, 'inMemory', bool, ({ inMemory }) => inMemory ?? null)
   .optional(40, 'fleet', fleetNews, ({ fleet }) => fleet ?? null)
   .build(
     (
@@ -144,6 +146,7 @@ export const pullRequest: Codec<WithFleetNews<PullRequest>> = structOf<WithFleet
       compare,
       wantsStarts,
       staged,
+      inMemory,
       fleet,
     ) => ({
       terms,
@@ -165,6 +168,7 @@ export const pullRequest: Codec<WithFleetNews<PullRequest>> = structOf<WithFleet
       ...(edition === null ? {} : { edition }),
       ...(ahead === true ? { ahead } : {}),
       ...(wantsStarts === true ? { wantsStarts } : {}),
+      ...(inMemory === true ? { inMemory } : {}),
       ...(fleet === null ? {} : { fleet }),
     }),
   );
@@ -180,14 +184,30 @@ export const standing: Codec<CompactionStatus> = structOf<CompactionStatus>('Sta
   .optional(8, 'isEstablished', bool, ({ isEstablished }) => isEstablished ?? null)
   .optional(9, 'relays', list(replicaId), ({ relays }) => relays ?? null)
   .optional(10, 'requiredEdition', count, ({ requiredEdition }) => requiredEdition ?? null)
-  .build((base, admitsAfter, clock, members, isNew, isPartial, hasUnmet, isEstablished, relays, requiredEdition) => {
-    const plain =
-      relays === null ? { base, admitsAfter, clock, members } : { base, admitsAfter, clock, members, relays };
-    const standing = requiredEdition === null ? plain : { requiredEdition, ...plain };
-    if (!isNew) return standing;
-    const flags = { ...(isPartial && { isPartial }), ...(hasUnmet && { hasUnmet }) };
-    return { isNew, ...flags, ...(isEstablished && { isEstablished }), ...standing };
-  });
+  .optional(12, 'inMemory', bool, ({ inMemory }) => inMemory ?? null)
+  .build(
+    (
+      base,
+      admitsAfter,
+      clock,
+      members,
+      isNew,
+      isPartial,
+      hasUnmet,
+      isEstablished,
+      relays,
+      requiredEdition,
+      inMemory,
+    ) => {
+      const plain =
+        relays === null ? { base, admitsAfter, clock, members } : { base, admitsAfter, clock, members, relays };
+      const gated = requiredEdition === null ? plain : { requiredEdition, ...plain };
+      const standing = inMemory === true ? { inMemory, ...gated } : gated;
+      if (!isNew) return standing;
+      const flags = { ...(isPartial && { isPartial }), ...(hasUnmet && { hasUnmet }) };
+      return { isNew, ...flags, ...(isEstablished && { isEstablished }), ...standing };
+    },
+  );
 
 export const storePage: Codec<SnapshotPage<KvOperation>> = structOf<SnapshotPage<KvOperation>>('StorePage')
   .required(1, 'time', time)
@@ -233,7 +253,12 @@ const attestation: Codec<Attestation> = structOf<Attestation>('Attestation')
 
 /** The cells of an attestation. The type makes a new field of Attestation fail to compile until it has a column. */
 function cellsOf({ clock, held, view, edition = -1 }: Attestation): readonly number[] {
-  const row: Record<Exclude<keyof Attestation, 'origin'>, number> = { clock, held, view, edition: edition + 1 };
+  const row: Record<Exclude<keyof Attestation, 'origin' | 'inMemory'>, number> = {
+    clock,
+    held,
+    view,
+    edition: edition + 1,
+  };
   return Object.values(row);
 }
 
@@ -262,7 +287,21 @@ const originSet: Codec<readonly Origin[]> = tabular(list(origin), {
 export const report: Codec<Report> = structOf<Report>('Report')
   .required(1, 'attestations', attestations, (report) => report.attestations)
   .required(2, 'retired', originSet, (report) => report.retired)
-  .build((attestations, retired) => ({ attestations, retired }));
+  .optional(3, 'inMemory', bytes, (report) => memoryBitsOf(report.attestations))
+  .build((attestations, retired, bits) => {
+    if (bits === null) return { attestations, retired };
+    const isSet = (row: number): boolean => ((bits[row >> 3] ?? 0) & (1 << (row & 7))) !== 0;
+    return { attestations: attestations.map((one, row) => (isSet(row) ? { ...one, inMemory: true } : one)), retired };
+  });
+
+/** The table of attestations has fixed columns, so `inMemory` travels beside it. Null if no member has it. */
+function memoryBitsOf(all: readonly Attestation[]): Uint8Array | null {
+  if (!all.some(({ inMemory }) => inMemory)) return null;
+  const bits = new Uint8Array(Math.ceil(all.length / 8));
+  for (const [row, { inMemory }] of all.entries())
+    if (inMemory) bits[row >> 3] = (bits[row >> 3] ?? 0) | (1 << (row & 7));
+  return bits;
+}
 
 const survey: Codec<Survey> = structOf<Survey>('Survey')
   .required(1, 'id', time)
@@ -275,9 +314,14 @@ const surveyAnswer: Codec<SurveyAnswer> = structOf<SurveyAnswer>('SurveyAnswer')
   .required(2, 'member', origin)
   .required(3, 'holds', versionVector)
   .optional(4, 'beyond', versionVector)
-  .build((asked, member, holds, beyond) =>
-    beyond === null ? { survey: asked, member, holds } : { survey: asked, member, holds, beyond },
-  );
+  .optional(5, 'inMemory', bool)
+  .build((asked, member, holds, beyond, inMemory) => ({
+    survey: asked,
+    member,
+    holds,
+    ...(beyond !== null && { beyond }),
+    ...(inMemory === true && { inMemory }),
+  }));
 
 export const pullBatch: Codec<WithFleetNews<PullBatch<KvOperation>>> = structOf<WithFleetNews<PullBatch<KvOperation>>>(
   'PullBatch',

@@ -32,8 +32,12 @@ export function statusOf(store: Store, opened: Opened, done: Done<Status>): void
       ...noticesIn(status),
     ];
     const devices = web && { devices: web.counts().connected, ...(web.url !== null && { web: web.url }) };
+    const data = {
+      ...(store.data.isInMemory && { inMemory: true as const }),
+      ...(opened.keeper?.isCopy === true && { isCopy: true as const }),
+    };
     const facts = { release: RELEASE, accepted: driver.accepted, ...accessOf(store, opened), ...devices };
-    done(succeed({ ...status, ...noticeFields(all), ...facts }));
+    done(succeed({ ...status, ...noticeFields(all), ...facts, ...data }));
   });
 }
 

@@ -16,6 +16,7 @@ import type { PullBatch } from '../../kv/core/messages/messages.js';
 import type { PeerConnection } from '../../kv/core/ports/connections.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { Procedures } from '../../kv/machine/procedures.js';
+import { isolateCopy } from '../../kv/storage/node/links-file.js';
 import { systemClock } from '../../net/system.js';
 import { RESTORING_FILE } from '../data.js';
 import { startReplica } from '../replica.js';
@@ -139,6 +140,7 @@ async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Pr
     } finally {
       await new Promise<void>((resolve) => replica.close(resolve));
     }
+    if (known.length === 0 && id !== baseIdOf(replicaIdOf(head.from))) isolateCopy(dataDir);
     rmSync(join(dataDir, RESTORING_FILE));
     syncDirectory(dataDir);
   } catch (thrown) {

@@ -34,6 +34,10 @@ export interface DiscoveryLinks {
   to(peer: ReplicaId): { readonly address: Address; readonly isFailing: boolean } | undefined;
   /** True if the peer was unlinked by an operator, retired or revoked. */
   isExcluded(peer: ReplicaId): boolean;
+  /** See `LinkKeeper.isCopy`. */
+  readonly isCopy?: boolean;
+  /** See `Driver.knows`. */
+  knows(origin: Origin): boolean;
   /** Links the peer, or changes the address of its link. */
   add(request: LinkRequest, done: Done<void>): void;
 }
@@ -137,7 +141,9 @@ export class Candidates {
       const [own, at] = [origin(), await promised<Address>((done) => reachedFrom(address, done))];
       // The peer links first. It refuses if its operator has unlinked this replica, and then neither has a link.
       const back = { peer: replicaIdOf(own), address: at, incarnation: incarnationOf(own), by: 'peer' } as const;
-      await promised<void>((done) => reached.link(back, TIMEOUT_MS, done));
+      await promised<void>((done) =>
+        reached.link({ ...back, ...(links.knows(status.origin) && { knowsRecipient: true }) }, TIMEOUT_MS, done),
+      );
       if (!this.#isWanted(id, address)) return;
       // Other probes may have added links meanwhile.
       this.#checkLinkable(id, status);
@@ -179,6 +185,11 @@ export class Candidates {
     const own = replicaIdOf(origin());
     const retired = retiredPeersOf(theirs);
     if (retired.has(own)) throw new BaristaError('ERR_NOT_LINKED', `replica ${own} was retired`);
+    if (links.isCopy === true && links.to(id) === undefined && !theirs.seen.has(origin()))
+      throw new BaristaError(
+        'ERR_NOT_LINKED',
+        `replica ${own} is a copy under a new ID, so an operator must name its first peer`,
+      );
     const others = theirs.links.filter(({ peer }) => peer !== own && !retired.has(peer));
     const isFull = links.to(id) === undefined && links.count() >= DISCOVERY_LINKS_MAX;
     const isTheirsFull = others.length >= DISCOVERY_LINKS_MAX && !theirs.links.some(({ peer }) => peer === own);

@@ -48,6 +48,8 @@ export function startDiscovery(listening: Address, { driver, keeper, isRevoked, 
       return { address: link.address, isFailing: link.contact.lastError !== null || link.contact.oneWay === 'in' };
     },
     isExcluded: (peer) => keeper.isUnlinked(peer) || driver.isRetired(peer) || isRevoked(peer),
+    isCopy: keeper.isCopy,
+    knows: (origin) => driver.knows(origin),
     add: (request, done) => keeper.linkDiscovered(request, done),
   };
   // An advertised address is for peers elsewhere, such as beyond a forwarded port.

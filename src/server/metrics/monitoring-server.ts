@@ -7,6 +7,7 @@ import type { Log } from '../../base/log.js';
 import { promised } from '../../base/outcome.js';
 import type { PostgresState } from '../../group/host/calls.js';
 import { DESCRIPTORS } from '../../net/descriptors.js';
+import { type MetricsAccess, type MetricsGate, openMetricsGate } from '../../net/metrics-gate.js';
 import { monotonicMs } from '../../net/system.js';
 import type { FleetMember } from '../../rpc/fleet.js';
 import type { RunningReplica } from '../replica.js';
@@ -27,7 +28,7 @@ const FLEET_MS_MAX = 1_000;
 const NOT_STARTED = 'it has not started yet';
 
 /** The address of the monitoring endpoint, and the replica that it reports on. */
-export interface MonitoringOptions extends Address {
+export interface MonitoringOptions extends MetricsAccess {
   readonly cluster: string;
   readonly dataDir: string | null;
   readonly log: Log;
@@ -58,10 +59,12 @@ export class MonitoringServer {
   };
   #replica: RunningReplica | null = null;
 
-  private constructor(options: MonitoringOptions) {
+  private constructor(options: MonitoringOptions, admits: MetricsGate) {
     this.#options = options;
-    this.#server = createServer({ requestTimeout: REQUEST_MS_MAX }, ({ method = '', url = '' }, response) => {
-      void this.#answer(method, url, response);
+    this.#server = createServer({ requestTimeout: REQUEST_MS_MAX }, (request, response) => {
+      const { method = '', url = '' } = request;
+      // A liveness probe learns no more than from the connection itself.
+      if (url === '/health' || admits(request, response)) void this.#answer(method, url, response);
     });
     this.#server.maxConnections = CONNECTIONS_MAX;
     this.#server.on('connection', (socket) => {
@@ -71,7 +74,7 @@ export class MonitoringServer {
 
   /** Starts listening, even before the replica has started. */
   static async start(options: MonitoringOptions): Promise<MonitoringServer> {
-    const monitoring = new MonitoringServer(options);
+    const monitoring = new MonitoringServer(options, await openMetricsGate(options));
     const { host, port } = options;
     await new Promise<void>((resolve, reject) => {
       monitoring.#server.once('error', (cause) => reject(startError(options, cause)));

@@ -84,7 +84,7 @@ export function hasAccessRule({ jwt, authorize, open }: WebAccessOptions): boole
 export function noAccessRule(reason: string): BaristaError {
   const advice =
     'Require tokens (--web-jwt-secret-file, --web-jwt-key or --web-jwt-jwks; in a program, jwt or authorize). ' +
-    'To let anyone read and write, add --web-open, or open: true.';
+    'To let anyone read and write, add --web-open, or open: true; beyond loopback also --insecure, or insecure: true.';
   return new BaristaError('ERR_OPTION', `${reason}, but its web port has no authentication`, { advice });
 }
 

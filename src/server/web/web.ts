@@ -1,5 +1,4 @@
 import type { Server } from 'node:http';
-import { formatAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import type { DeviceCounts } from '../../device/service/ports.js';
 import { throttledLog } from '../../net/throttled-log.js';
@@ -77,11 +76,7 @@ export class Web {
     if (endpoint !== null) this.#endpoints.set(endpoint, () => undefined);
     await port.listen();
     this.#url = port.url;
-    // Only the bound address shows what a host name stands for. Until here, the endpoint has refused other machines.
-    if (port.isLocal || endpoint === null) return;
-    if (!hasAccessRule(options))
-      throw noAccessRule(`other machines can reach the replica at ${formatAddress(options.listen)}`);
-    if (options.open !== true && options.tls === undefined) {
+    if (!port.isLocal && endpoint !== null && options.open !== true && options.tls === undefined) {
       log.warn(
         {},
         'the web port has no certificate: tokens travel unencrypted, unless a proxy in front of it uses HTTPS',

@@ -132,7 +132,7 @@ describe('a replica with peers', () => {
     const hub = await open({ id: 'hub', listen: 0 });
     const where = nameOf(hub);
     await hub.close();
-    const till = await open({ id: 'till', listen: '0.0.0.0:0', peers: [where] });
+    const till = await open({ id: 'till', listen: '0.0.0.0:0', insecure: true, peers: [where] });
     await till.session().put('sold', '1');
     const late = await open({ id: 'hub', listen: where });
     await eventually('the hub has it', async () => (await valueAt(late, 'sold')) === '1');
@@ -188,8 +188,8 @@ describe('link and unlink', () => {
   const peersOf = async (replica: EmbeddedReplica) => (await replica.status()).links.map(({ peer }) => peer);
 
   test('start and stop the sync in both directions, and outlast a restart', async () => {
-    const options = { id: 'till', listen: 0, dataDir: folder };
-    const hub = await open({ id: 'hub', listen: 0 });
+    const options = { id: 'till', listen: 0, dataDir: join(folder, 'till') };
+    const hub = await open({ id: 'hub', listen: 0, dataDir: join(folder, 'hub') });
     const linked = await open(options);
     await linked.link('hub', nameOf(hub));
     await (await hub.session().put('price', '2.40')).replicated(2);

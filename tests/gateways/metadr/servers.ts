@@ -17,7 +17,9 @@ export async function start(...words) {
 /** Starts replicas, initializes their group, and returns them, leader first. */
 export async function startGroup(ids) {
   const replicas = await Promise.all(
-    ids.map((id) => start('server', '--id', id, '--group', 'shop', '--metadr', '0', '--log-level', 'off')),
+    ids.map((id) =>
+      start('server', '--id', id, '--in-memory', '--group', 'shop', '--metadr', '0', '--log-level', 'off'),
+    ),
   );
   const at = replicas.map(({ port }) => `127.0.0.1:${port}`).join();
   const { out } = await runHere(['group', 'init', '--at', at]);

@@ -81,7 +81,9 @@ test.each([
 test('the library takes the text, and the server a pipe', async () => {
   const { invite, joinAs } = await invitedShop();
   await joinAs('till', { join: readFileSync(await invite('till'), 'utf8') });
-  const server = start(['server', '--join', '-', '--host', '127.0.0.1'], { input: readFileSync(await invite('van')) });
+  const server = start(['server', '--join', '-', '--in-memory', '--host', '127.0.0.1'], {
+    input: readFileSync(await invite('van')),
+  });
   onTestFinished(() => void server.kill('SIGKILL'));
   expect(`${await new Promise((resolve) => server.stdout.once('data', resolve))}`).toContain('"listening"');
 });

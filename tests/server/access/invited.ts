@@ -21,6 +21,7 @@ export async function invitedShop(settings = {}) {
   const depot = await open({
     id: 'depot',
     cluster: 'shop',
+    dataDir: freshFolder(),
     tls: { cert: path('certs/replica-depot.crt') },
     ...settings,
   });

@@ -10,7 +10,7 @@ test('permission records stay hidden and intact when their directory is opened w
   const secure = await shop.open('hub', [], { dataDir });
   await shop.grant(secure, 'user', 'ann', { grants: { read: [''] } });
   await secure.close();
-  const plain = await openReplica({ id: 'hub', cluster: 'shop', dataDir, listen: 0, group: 'g' });
+  const plain = await openReplica({ id: 'hub', cluster: 'shop', dataDir, listen: 0, group: 'g', insecure: true });
   onTestFinished(() => plain.close());
   await using client = await connect({ endpoints: [addressOf(plain)] });
   await client.initGroup();

@@ -28,6 +28,7 @@ function lan(machines = {}) {
     count: () => world.links.size,
     to: (peer) => world.links.get(peer),
     isExcluded: () => false,
+    knows: () => false,
     add({ peer, address }, done) {
       world.links.set(peer, { address, isFailing: false });
       done(succeed(undefined));

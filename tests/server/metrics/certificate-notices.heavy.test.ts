@@ -87,7 +87,7 @@ test.each([
 
 test('a server is not ready while its certificate has expired', PATIENCE, async () => {
   const { cert, renew } = files('ship', -0.5);
-  const words = [CLI, 'server', '--id', 'ship', '--json', '--metrics-port', '0', '--tls-cert', cert];
+  const words = [CLI, 'server', '--id', 'ship', '--in-memory', '--json', '--metrics-port', '0', '--tls-cert', cert];
   const server = execa(process.execPath, words, { reject: false });
   onTestFinished(async () => {
     server.kill('SIGKILL');

@@ -25,7 +25,11 @@ const PROBE = `data:text/javascript,
 async function start(...options) {
   const flags = ['--import', PROBE.replaceAll('\n', '')];
   const words = [CLI, 'server', '--id', 'till', '--json', ...options];
-  const server = execa(process.execPath, [...flags, ...words], { reject: false, ipc: true });
+  const server = execa(process.execPath, [...flags, ...words], {
+    reject: false,
+    ipc: true,
+    env: { BARISTA_IN_MEMORY: 'true' },
+  });
   onTestFinished(async () => {
     server.kill('SIGKILL');
     await server;

@@ -12,8 +12,12 @@ import { freePort } from '../../support/ports.js';
 import { call, eventually, hello, SECRET, scratch, socketTo, tokenOf } from './site.js';
 
 /** Runs the command line until the test ends, and returns its first line of JSON. */
-async function run(words, { flags = [], ...options } = {}) {
-  const child = execa(process.execPath, [...flags, CLI, ...words.map(String)], { reject: false, ...options });
+async function run(words, { flags = [], env = {}, ...options } = {}) {
+  const child = execa(process.execPath, [...flags, CLI, ...words.map(String)], {
+    reject: false,
+    env: { BARISTA_IN_MEMORY: 'true', ...env },
+    ...options,
+  });
   const kill = (signal = 'SIGKILL') => {
     child.kill(signal);
     return child;

@@ -155,6 +155,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     18: struct({ 1: text('k'), 2: i32(1) }),
     19: bool(false),
     20: vector(entry('stranger', 0)),
+    25: bool(true),
     40: struct({ 1: i64(0), 2: i64(0), 3: list(WireType.struct, []) }),
   },
   news: {
@@ -169,7 +170,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     9: bool(false),
   },
   status: {},
-  link: { 1: text('stranger'), 2: text('127.0.0.1'), 3: i32(1), 4: i64(1), 5: i32(1) },
+  link: { 1: text('stranger'), 2: text('127.0.0.1'), 3: i32(1), 4: i64(1), 5: i32(1), 8: bool(true) },
   unlink: { 1: text('stranger') },
   throttle: { 1: text('stranger'), 2: i64(5_000), 3: bool(false) },
   retire: { 1: text('stranger') },

@@ -39,7 +39,7 @@ describe.skipIf(!hasWorld)('a till behind NAT', () => {
 
     const hub = await world.startHub();
     await world.startDepot(
-      '--web 443 --web-open --web-allow-host depot.example.com --web-tls-cert fullchain.pem --web-tls-key privkey.pem',
+      '--web 443 --web-open --insecure --web-allow-host depot.example.com --web-tls-cert fullchain.pem --web-tls-key privkey.pem',
     );
     await world.startTill(`--peer depot=depot.example.com:7070 ${hub.options}`);
     await sell(till, AT_TILL, 1);

@@ -30,7 +30,7 @@ const TRANSFERS = {
     return count;
   },
   async 'a device'(world, sales) {
-    await world.startDepot(`${WEB} --web-open`);
+    await world.startDepot(`${WEB} --web-open --insecure`);
     world.till.spawn(`exec ${program('device', { servers: ['https://depot.example.com'], sales })}`);
     return salesAt(world.office, AT_DEPOT);
   },
@@ -43,7 +43,7 @@ const TRANSFERS = {
 
 /** The reverse proxy does not pass WebSocket on, so a device polls. */
 async function startBehindPlainProxy(world) {
-  await world.startDepot('--web 7080 --web-open');
+  await world.startDepot('--web 7080 --web-open --insecure');
   await world.startNginx(
     printed('proxy_set_header')
       .replace('/link', '/')
@@ -90,7 +90,7 @@ describe.skipIf(!hasWorld)('requests of a device continue within 20 seconds when
     await world.certifyOffice();
     world.limit('1mbit');
     const photos = name === 'attachments' ? 3 : 0;
-    if (photos > 0) await world.startDepot(`${WEB} --web-open`);
+    if (photos > 0) await world.startDepot(`${WEB} --web-open --insecure`);
     else {
       await startBehindPlainProxy(world);
       await sell(world.office, AT_DEPOT, 4_000);

@@ -85,7 +85,7 @@ describe.skipIf(!hasWorld)('a shop behind a proxy', () => {
     await expectFailure(`--peer depot=depot.example.com:7070 --proxy ${PROXY}`, /receive proxy: .*403.*port 443/);
     await expectFailure(`${WSS} --proxy ${PROXY}`, /receive tls: .*NODE_EXTRA_CA_CERTS/, { NODE_EXTRA_CA_CERTS: '' });
     await expectFailure(`${WSS} --proxy ${PROXY}`, /receive proxy: .*502.*replica runs/);
-    await world.startDepot('--web 7080 --web-open');
+    await world.startDepot('--web 7080 --web-open --insecure');
     await expectFailure(`${WSS} --proxy ${PROXY}`, /receive proxy: .* 40\d .*--web-links/);
   });
 
@@ -94,7 +94,7 @@ describe.skipIf(!hasWorld)('a shop behind a proxy', () => {
     await world.certifyOffice();
     const hub = await world.startHub(7090);
     const web =
-      '--web 443 --web-open --web-allow-host depot.example.com --web-tls-cert fullchain.pem --web-tls-key privkey.pem';
+      '--web 443 --web-open --insecure --web-allow-host depot.example.com --web-tls-cert fullchain.pem --web-tls-key privkey.pem';
     await world.startDepot(web);
     await world.startProxy('squid', { ports: '443 7090' });
     await world.startTill(`${hub.options} --proxy ${PROXY}`);

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { CLI } from '../../support/barista.js';
 
 test('a replica keeps running when the reader of its log is gone', async ({ onTestFinished }) => {
-  const server = spawn(process.execPath, [CLI, 'server', '--id', 'a', '--port', '0', '--json'], {
+  const server = spawn(process.execPath, [CLI, 'server', '--id', 'a', '--in-memory', '--port', '0', '--json'], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   onTestFinished(() => void server.kill());

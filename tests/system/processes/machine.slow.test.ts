@@ -29,7 +29,7 @@ interface Server {
 async function serve(options: readonly string[], stdout: number | 'pipe' = 'pipe', setUp = ':'): Promise<Server> {
   const words = ['-c', `${setUp} && exec "$@"`, 'sh', process.execPath, CLI, 'server', '--id', 'a', ...options];
   const stdio: StdioOptions = ['ignore', stdout, 'pipe'];
-  const child = spawn('sh', words, { stdio, detached: true });
+  const child = spawn('sh', words, { stdio, detached: true, env: { ...process.env, BARISTA_IN_MEMORY: 'true' } });
   const exited = once(child, 'exit');
   onTestFinished(async () => {
     child.kill('SIGKILL');
@@ -65,7 +65,16 @@ os.read(terminal, 1)
 os.close(terminal)
 os.kill(pid, signal.SIGTERM)
 print(os.waitpid(pid, 0)[1])`;
-      const { stdout } = await execa('python3', ['-c', inTerminal, process.execPath, CLI, 'server', '--id', 'a']);
+      const { stdout } = await execa('python3', [
+        '-c',
+        inTerminal,
+        process.execPath,
+        CLI,
+        'server',
+        '--id',
+        'a',
+        '--in-memory',
+      ]);
       expect(stdout).toBe('0');
     },
   );
@@ -146,7 +155,7 @@ describe('a file beyond its limit is refused', () => {
   const large = join(folder, 'large');
   writeFileSync(large, '');
   truncateSync(large, 2 ** 33);
-  const SERVER = ['server', '--id', 'a'];
+  const SERVER = ['server', '--id', 'a', '--in-memory'];
 
   describe.each([large, '/dev/zero'])('%#', (file) => {
     test.each([

@@ -10,7 +10,7 @@ import { CLI } from '../../support/barista.js';
 
 /** Starts a server that keeps its data in memory, asks it which incarnation it is, and ends it. */
 async function incarnationOfServer(): Promise<number> {
-  const server = execa(process.execPath, [CLI, 'server', '--id', 'till-7'], { reject: false });
+  const server = execa(process.execPath, [CLI, 'server', '--id', 'till-7', '--in-memory'], { reject: false });
   onTestFinished(() => void server.kill('SIGKILL'));
   const [line] = (await once(createInterface({ input: server.stdout }), 'line')) as [string];
   const address = JSON.parse(line) as { host: string; port: number };

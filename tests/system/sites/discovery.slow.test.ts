@@ -177,3 +177,27 @@ test.runIf(hasNetworks)('a replica that stops withdraws its own records', async 
     { type: 'A', data: '10.2.0.1', ttl: 0 },
   ]);
 });
+
+test.runIf(hasNetworks)('a copy under a new ID is not discovered until its operator names one peer', async () => {
+  const { add } = await network('a', 'b', 'copy');
+  const [a, b, copy] = await Promise.all(['a', 'b', 'copy'].map((id, at) => add(id, `10.2.0.${at + 1}/24`)));
+  await Promise.all([a.start(), b.start()]);
+  await a.ask('put order/1 tea --replicated 2');
+  await a.machine.powerOff();
+  await copy.machine.run(`cp -a ${a.machine.folder}/data data`);
+  await a.start();
+
+  const { log } = await copy.start('--discover --new-incarnation');
+  await copy.ask('delete order/1');
+  await expect.poll(log, PATIENCE).toContain('is not linked');
+  await new Promise((resolve) => setTimeout(resolve, 3_000));
+  expect(await copy.links()).toEqual([]);
+  expect([await a.ask('get order/1'), await b.ask('get order/1')]).toEqual(['tea', 'tea']);
+
+  await copy.machine.powerOff();
+  await copy.start('--discover --peer a=10.2.0.1:7070');
+  await copy.ask('put order/2 coffee --replicated 3');
+  await copy.machine.powerOff();
+  await copy.start('--discover');
+  await expect.poll(async () => (await copy.links()).sort(), PATIENCE).toEqual(['a=10.2.0.1', 'b=10.2.0.2']);
+});

@@ -124,6 +124,8 @@ export interface WriteStateRequest {
 export interface WriteState {
   /** The replicas that hold it on disk, by id. */
   readonly holders: readonly Origin[];
+  /** The replicas that hold it only in memory, by id. A replica that is in memory itself lists them in `holders`. */
+  readonly inMemory?: readonly Origin[] | undefined;
   /** The members that are not known to hold it, by id, and then the replicas that only a restricted peer knows. */
   readonly waitsFor: readonly Origin[];
   /** True if every member holds it. */

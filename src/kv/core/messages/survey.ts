@@ -20,6 +20,8 @@ export interface SurveyAnswer {
   readonly holds: VersionVector;
   /** Set once the replica holds `whole`: the entries of its vector beyond it, and at 0 the members that it lacks. */
   readonly beyond?: VersionVector;
+  /** True if the replica keeps its data in memory. */
+  readonly inMemory?: true;
 }
 
 /** The state from which a replica answers surveys. */

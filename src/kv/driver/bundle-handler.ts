@@ -79,11 +79,11 @@ export class BundleHandler<Op> implements BundleService<Op> {
 
 /** Checks that the bundle is of this cluster and consistent. 'nothing': it is the replica's own, and adds nothing. */
 export function checkOffer<Op>(
-  { terms, from, since, seen }: BundleOffer,
+  { terms, from, since, seen, live }: BundleOffer,
   replica: Replica<Op, unknown>,
 ): BaristaError | 'nothing' | null {
   const isOwn = from === replica.origin;
-  const refusal = replica.refusalOf({ terms, from: isOwn ? NOBODY : from, to: replica.id, fresh: seen });
+  const refusal = replica.refusalOf({ terms, from: isOwn ? NOBODY : from, to: replica.id, fresh: seen }, live !== true);
   // The writes of an ended incarnation are valid.
   const isEnded = replica.membership.hasEnded(from) && ['ERR_RETIRED', 'ERR_IDENTITY'].includes(refusal?.code ?? '');
   // A replica that syncs only by bundle must learn from the import that its disk went back.

@@ -11,9 +11,3 @@ export function fieldsOf(value, pointer = '') {
   if (value?.constructor !== Object) return value === undefined ? {} : { [pointer]: value };
   return Object.assign({}, ...Object.entries(value).map(([name, it]) => fieldsOf(it, `${pointer}/${name}`)));
 }
-
-/** The items of a list that are left if each of the `others` removes an equal one. */
-export function without(items, others) {
-  const left = others.map(canonical);
-  return items.filter((it) => !left.includes(canonical(it)) || !left.splice(left.indexOf(canonical(it)), 1));
-}

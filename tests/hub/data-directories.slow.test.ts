@@ -73,7 +73,10 @@ describe.skipIf(MISSING !== null)('a site of a hub', () => {
     const old = await openFixture('0.1.0-2', 'replicas');
     const office = await old.start('office', `${TERMS} ${hub.join(' ')}`);
     const values = atOffice(old);
-    expect((await stored(values)).toSorted()).toEqual(linesOf(values));
+    // The hub also gets the expired values that the log still has.
+    expect((await stored(values)).toSorted()).toEqual(
+      linesOf({ ...values, 'log/expired': 'ice', 'table/expired': 'ice' }),
+    );
 
     await chain.send('all', { price: '1' });
     await office.shows({ ...values, price: '1' });

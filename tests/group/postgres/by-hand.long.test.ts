@@ -162,7 +162,7 @@ describe.skipIf(MISSING !== null)('by hand', () => {
     const [primary, odd, good] = await members.roles();
     for (const id of [odd, primary, good]) {
       await members.stop(id);
-      for (const name of ['postgres.stamp', 'postgres/barista.stamp']) rmSync(join(members.folder, id, name));
+      for (const name of ['postgres.stamp', 'postgres/data/barista.stamp']) rmSync(join(members.folder, id, name));
       if (id === odd) await members.byHand(id, ['select pg_promote()', 'insert into t values (-1)']);
       await members.restart(id);
       await members.untilAllServe();

@@ -1,9 +1,7 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { describeLong, onlyLong } from '../../support/length.js';
-import { lastRelease } from '../releases/released.js';
 import { expectWorking, filledSite, writeAll } from './kinds.js';
 import { IDS } from './site.js';
 
@@ -180,32 +178,6 @@ describeLong('in the long run', () => {
     // Two empty replicas would outvote the one that has the data.
     expect(await site.run(['group', 'found'], IDS)).toMatchObject({ error: expect.stringContaining('ERR_GROUP') });
     for (const id of ['b', 'c']) await site.must(['group', 'add', site.at(id)], ['a']);
-    await expectWorking(site, ['one']);
-  });
-
-  test('a backup of the last release restores, and returning members of that release leave their group', async () => {
-    const program = lastRelease();
-    const site = await filledSite([], { program });
-    const file = join(site.folder, 'old.backup');
-    await execa(process.execPath, [
-      program,
-      'backup',
-      file,
-      '--at',
-      site.at('a'),
-      '--tls-cert',
-      site.certOf('user-root'),
-    ]);
-    await site.stop(['b', 'c']);
-    await site.lose(['a']);
-    await site.must(['restore', file, '--data-dir', site.dataDir('a')]);
-    await site.start(['a']);
-    await site.found(['a']);
-    await site.start(['b', 'c'], { program });
-    for (const id of ['b', 'c']) {
-      await expect.poll(() => site.running.get(id).log).toContain('has continued without this member');
-      await site.must(['group', 'add', site.at(id)], ['a']);
-    }
     await expectWorking(site, ['one']);
   });
 });

@@ -140,9 +140,9 @@ export class Site {
     return out;
   }
 
-  /** Executes SQL in PostgreSQL through a member, with a replica's certificate. `read`: `here` for that member's own data. */
+  /** Executes SQL in PostgreSQL through a member, with its own certificate. `read`: `here` for that member's own data. */
   async postgres(id, text, read) {
-    const [ca, cert, key] = ['ca.crt', 'replica-d.crt', 'replica-d.key'].map((name) =>
+    const [ca, cert, key] = ['ca.crt', `replica-${id}.crt`, `replica-${id}.key`].map((name) =>
       readFileSync(join(this.certs, name)),
     );
     const client = new pg.Client({

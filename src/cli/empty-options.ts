@@ -9,7 +9,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 const NEEDS_VALUE = /^--(?!config )(?:signed-by |.* <(?:file|dir)>$)/i;
 
 /** The settings that protect a server. Other empty variables count as unset. */
-export const PROTECTING = /^(?:tls-|join$|web-(?:tls|jwt|validate)|postgres-tls|hub-ca$)/;
+export const PROTECTING = /^(?:tls-|join$|web-(?:tls|jwt|validate)|postgres-tls|metrics-token|hub-ca$)/;
 
 /** Makes all commands refuse such values. Call it after their options were added. */
 export function refuseEmptyValues(program: Command): void {

@@ -84,14 +84,26 @@ class Calendar {
 
 async function main() {
   const { values, positionals } = parseArgs({
-    options: { listen: { type: 'string' }, insecure: { type: 'boolean', default: false }, peer: { type: 'string', multiple: true, default: [] } },
+    options: {
+      listen: { type: 'string' },
+      insecure: { type: 'boolean', default: false },
+      peer: { type: 'string', multiple: true, default: [] },
+    },
     allowPositionals: true,
   });
   const [dir, ...more] = positionals;
   if (dir === undefined || more.length > 0 || values.listen === undefined) throw new Error(USAGE);
   const listen = /^\d+$/.test(values.listen) ? Number(values.listen) : values.listen;
   const name = basename(resolve(dir));
-  const options = { id: name, dataDir: dir, listen, insecure: values.insecure, peers: values.peer, cluster: 'calendar', procedures: [book] };
+  const options = {
+    id: name,
+    dataDir: dir,
+    listen,
+    insecure: values.insecure,
+    peers: values.peer,
+    cluster: 'calendar',
+    procedures: [book],
+  };
   const replica = await openReplica(options);
   try {
     console.log(`${name} at ${replica.address.host}:${replica.address.port}`);

@@ -90,14 +90,25 @@ class Till {
 
 async function main() {
   const { values, positionals } = parseArgs({
-    options: { listen: { type: 'string' }, insecure: { type: 'boolean', default: false }, peer: { type: 'string', multiple: true, default: [] } },
+    options: {
+      listen: { type: 'string' },
+      insecure: { type: 'boolean', default: false },
+      peer: { type: 'string', multiple: true, default: [] },
+    },
     allowPositionals: true,
   });
   const [dir, ...more] = positionals;
   if (dir === undefined || more.length > 0 || values.listen === undefined) throw new Error(USAGE);
   const listen = /^\d+$/.test(values.listen) ? Number(values.listen) : values.listen;
   const name = basename(resolve(dir));
-  const replica = await openReplica({ id: name, dataDir: dir, listen, insecure: values.insecure, peers: values.peer, cluster: 'tills' });
+  const replica = await openReplica({
+    id: name,
+    dataDir: dir,
+    listen,
+    insecure: values.insecure,
+    peers: values.peer,
+    cluster: 'tills',
+  });
   try {
     console.log(`${name} at ${replica.address.host}:${replica.address.port}`);
     const till = new Till(replica, name);

@@ -526,6 +526,7 @@ describe('status', () => {
       unsent: 1,
       unmet: ['hub'],
       inMemory: true,
+      release: expect.stringMatching(/^\d+\.\d+\.\d+/),
       retired: [],
       lacks: [],
       seen: [{ id: 'till 7', incarnation: 1, time: 1 }],

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { BaristaError } from '../../src/base/errors.js';
 import { fail, succeed } from '../../src/base/outcome.js';
+import { ReleaseGate } from '../../src/kv/core/membership/release-gate.js';
 import { Replica } from '../../src/kv/core/replica/replica.js';
 import { Fleet } from '../../src/server/fleet/fleet.js';
 import { openReplica } from '../../src/server/library.js';
@@ -57,6 +58,8 @@ test('a refused van sends one write for each retry, is named, and sends its back
     if (this.id === 'van' && 'writes' in batch) van.sent.push(batch.writes.length);
     return asVan(this, batch);
   });
+  // The van's own calls would spare the retries that this test counts.
+  vi.spyOn(ReleaseGate.prototype, 'takeRefusedCall').mockReturnValue(null);
   onTestFinished(() => vi.restoreAllMocks());
 
   await using old = await openReplica({ id: 'van', listen: 0 });
@@ -69,6 +72,7 @@ test('a refused van sends one write for each retry, is named, and sends its back
   await expect.poll(() => van.sent.length).toBeGreaterThan(2);
   expect(new Set(van.sent)).toEqual(new Set([1]));
 
+  vi.mocked(ReleaseGate.prototype.takeRefusedCall).mockRestore();
   van.edition = 7;
   await expect.poll(() => valueAt(office, 'sale/1999')).toBeDefined();
   expect(await office.status()).toMatchObject({ noticeCodes: expect.arrayContaining(['outdated']) });

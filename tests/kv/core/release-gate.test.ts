@@ -77,6 +77,15 @@ describe('a replica of a release before 0.8.0', () => {
     expect([sent(), office.replica.refusalOf(notice)]).toEqual([3, null]);
   });
 
+  test('is spared one attempt after each of its own, so that its upgrade is found even if it stops calling', () => {
+    const [office, van] = cluster({ office: EDITION, van: 6 });
+    const attempts = () => [1, 2].map(() => office.replica.gate.takeRefusedCall('van')?.code ?? 'asks');
+    office.pull(van);
+    expect(attempts()).toEqual(['asks', 'asks']);
+    van.pull(office);
+    expect(attempts()).toEqual(['ERR_VERSION_MISMATCH', 'asks']);
+  });
+
   test('is named also if it is no member, and has only called', () => {
     const [office, stranger] = [member('office'), member('stranger', 6)];
     stranger.pull(office);

@@ -92,6 +92,7 @@ test.runIf(MISSING === null).each(Object.keys(sites))(
     const socket = connect(said.port, '127.0.0.1');
     socket.write(sites[release]);
     expect(await text(socket)).toMatch(/^HTTP\/1.1 4\d\d.*ERR_VERSION_MISMATCH.*0\.8\.0.*upgrade it/s);
+    await expect.poll(() => hub.run('status').catch(String)).toMatch(/site shop .*before 0\.8\.0/);
     await hub.has(SENT);
 
     await shop.start('till', `--cluster shop ${hub.uplink()}`);

@@ -56,6 +56,20 @@ test('a cluster loses nothing, and the clients of both releases do not notice', 
   await replicas.a.verify();
 });
 
+test('in the middle of an upgrade, an old replica restarts, and an upgraded one goes back', async () => {
+  const { old, replicas, upgrade } = await cluster();
+  const sell = async (id) => (await replicas[id].session.increment('sold', 1)).replicated(3, SLOW);
+  await upgrade('a');
+  await sell('a');
+  for (const id of ['b', 'a']) {
+    await replicas[id].stop();
+    replicas[id] = await old.start(id);
+    await sell(id);
+  }
+  for (const id of IDS) await replicas[id].shows({ sold: '3' });
+  await replicas.a.verify();
+});
+
 test.each([
   ['old', 'now'],
   ['now', 'old'],
@@ -116,6 +130,11 @@ test('a group keeps its keys, nodes and rows, and takes more under a leader of e
       await run(`group move-leader ${leader}`);
       for (const through of ['a', 'c']) await write(`${id}-${leader}-${through}`, replicas[through]);
     }
+    const outdated = async () => {
+      const { stdout, stderr } = await replicas.a.attempt('group status');
+      return `${stdout}${stderr}`.match(/\w+(?= runs an earlier release)/g) ?? [];
+    };
+    await expect.poll(outdated).toEqual(IDS.slice(i + 1));
   }
 
   for (const id of IDS) {

@@ -22,6 +22,8 @@ interface Known {
   readonly edition: number;
   /** The uptime at which it was last refused. */
   readonly refusedAt?: number;
+  /** True if that was a request of its own, and no attempt to sync with it has been skipped for it yet. */
+  readonly hasCalled?: boolean;
 }
 
 /**
@@ -85,13 +87,13 @@ export class ReleaseGate {
   }
 
   /** Records the edition in a peer's request or batch, and refuses a peer that could not read all writes. */
-  check(origin: Origin, edition = 1): Refused | null {
+  check(origin: Origin, edition = 1, hasCalled = false): Refused | null {
     if (edition >= this.#required) {
       const known = this.#known.get(replicaIdOf(origin));
       if (known?.origin !== origin || known.edition !== edition) this.#note({ origin, edition });
       return null;
     }
-    this.#note({ origin, edition, refusedAt: this.#parts.uptime() });
+    this.#note({ origin, edition, refusedAt: this.#parts.uptime(), hasCalled });
     return refusalOf(origin, edition);
   }
 
@@ -99,6 +101,14 @@ export class ReleaseGate {
   lastRefusal(peer: ReplicaId): Refused | null {
     const known = this.#known.get(peer);
     return known?.refusedAt === undefined ? null : refusalOf(known.origin, known.edition);
+  }
+
+  /** The same, once after each refused request. That shows that the peer has not been upgraded, so it need not be asked. */
+  takeRefusedCall(peer: ReplicaId): Refused | null {
+    const known = this.#known.get(peer);
+    if (known?.hasCalled !== true) return null;
+    this.#known.set(peer, { ...known, hasCalled: false });
+    return this.lastRefusal(peer);
   }
 
   /** Records the editions of distant members. An attestation may be older than an upgrade, so it lowers none. */

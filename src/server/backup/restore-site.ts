@@ -2,7 +2,6 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
-import { replicaIdOf } from '../../base/ids.js';
 import { RETRY_WINDOW_MS_DEFAULT } from '../../base/limits.js';
 import { SILENT_LOG } from '../../base/log.js';
 import { syncDirectory } from '../../disk/node/directory.js';
@@ -12,7 +11,6 @@ import { LocalStore } from '../../hub/site/local-store.js';
 import { restoreRows } from '../../hub/site/restore.js';
 import type { ClusterTerms } from '../../kv/core/messages/messages.js';
 import { Procedures } from '../../kv/machine/procedures.js';
-import { isolateCopy } from '../../kv/storage/node/links-file.js';
 import { RESTORING_FILE } from '../data.js';
 import { startReplica } from '../replica.js';
 import { beginRestore, removeUnfinishedRestore } from './restore.js';
@@ -56,8 +54,6 @@ export async function restoreSite(
       const advice = 'Nothing was restored. Stop its replicas first, or take a backup from one with `barista backup`.';
       throw new BaristaError('ERR_HUB', `site ${name} is still sending changes`, { advice });
     }
-    const origins = [...(cursor?.reached.entries() ?? []), ...(cursor?.seen?.entries() ?? [])];
-    if (!origins.some(([origin]) => replicaIdOf(origin) === id)) isolateCopy(dataDir);
     rmSync(join(dataDir, RESTORING_FILE));
     syncDirectory(dataDir);
     return { keys, terms, isComplete: cursor?.seen?.dominates(cursor.reached) === true };

@@ -6,7 +6,8 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
 import { type Row as HubRow, newPageId } from '../src/hub/engine.js';
-import { decodeMessage, encodeMessage, SITE_HEADER, SUBPROTOCOL } from '../src/hub/protocol.js';
+import { decodeMessage, encodeMessage, QUIET_HEADER, SITE_HEADER, SUBPROTOCOL } from '../src/hub/protocol.js';
+import { DeflateHistory } from '../src/net/deflate-history.js';
 import { minded } from './scratch.js';
 
 /* The simulated sites and the real workers of the hub's benchmarks. */
@@ -78,7 +79,7 @@ export async function prepareSending(
 ): Promise<() => Promise<unknown>> {
   const senders: (() => Promise<void>)[] = [];
   for (const [i, site] of sites.entries()) {
-    const headers = { [SITE_HEADER]: site.name, authorization: `Bearer ${site.token}` };
+    const headers = { [SITE_HEADER]: site.name, [QUIET_HEADER]: '1', authorization: `Bearer ${site.token}` };
     const socket = new WebSocket(`ws://127.0.0.1:${workers[i % workers.length]?.port}`, SUBPROTOCOL, { headers });
     await once(socket, 'open');
     const messages = pages.map((rows) => {
@@ -95,9 +96,10 @@ export async function prepareSending(
       );
     });
     senders.push(async () => {
+      const history = new DeflateHistory();
       for (const message of messages) {
         socket.send(message);
-        const answer = JSON.stringify(decodeMessage((await once(socket, 'message'))[0]).head);
+        const answer = JSON.stringify(decodeMessage((await once(socket, 'message'))[0], history).head);
         if (answer !== '{"reply":{"isCommitted":true}}') throw new Error(`a page of ${site.name} got ${answer}`);
       }
       socket.terminate();

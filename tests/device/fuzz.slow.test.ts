@@ -130,7 +130,7 @@ function outcomeOf(text) {
 test('the parser returns a message or a protocol error for any text', async () => {
   const valid = conversation('e'.repeat(24));
   expect(valid.map((message) => outcomeOf(JSON.stringify(message)))).toEqual(valid.map(({ type }) => type));
-  const expected = new Set([...valid.map(({ type }) => type), 'ERR_PROTOCOL', 'ERR_VERSION_MISMATCH']);
+  const expected = new Set([...valid.map(({ type }) => type), 'outdated', 'ERR_PROTOCOL', 'ERR_VERSION_MISMATCH']);
   await fc.assert(
     fc.property(mutations, position, fc.string({ unit: 'binary', maxLength: 3 }), (changes, at, noise) => {
       for (const text of mutated(valid, changes)) {

@@ -6,7 +6,14 @@ import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { MESSAGE_BYTES_MAX, SITE_CONNECTIONS_MAX } from '../../src/hub/limits.js';
-import { decodeMessage, encodeMessage, requestOf, SITE_HEADER, SUBPROTOCOL } from '../../src/hub/protocol.js';
+import {
+  decodeMessage,
+  encodeMessage,
+  QUIET_HEADER,
+  requestOf,
+  SITE_HEADER,
+  SUBPROTOCOL,
+} from '../../src/hub/protocol.js';
 import { HubLink } from '../../src/hub/site/link.js';
 import { workerUrlsOf } from '../../src/hub/site/options.js';
 import { initFolder } from '../../src/net/tls/authority.js';
@@ -166,7 +173,7 @@ describe.skipIf(MISSING !== null)('access to a hub', () => {
       );
     const bomb = Buffer.concat([Buffer.of(1), deflateRawSync(Buffer.alloc(2 * MESSAGE_BYTES_MAX))]);
     for (const bytes of ['text', bomb, Buffer.alloc(MESSAGE_BYTES_MAX + 1)]) {
-      const headers = { [SITE_HEADER]: 'oslo', authorization: `Bearer ${token}` };
+      const headers = { [SITE_HEADER]: 'oslo', [QUIET_HEADER]: '1', authorization: `Bearer ${token}` };
       const socket = new WebSocket(`ws://${chain.worker.at}`, SUBPROTOCOL, { headers });
       await once(socket, 'open');
       socket.on('error', () => undefined).send(bytes);

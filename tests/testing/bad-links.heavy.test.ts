@@ -27,11 +27,11 @@ async function secondsOf(wait: () => Promise<void>): Promise<number> {
   return (cluster.now - begun) / 1_000;
 }
 
-/** Makes the servers ignore what those of release 0.7.0 do not know, so that downloads continue by comparisons. */
+/** Makes the servers ignore how far a download has come, so that downloads continue by comparisons. */
 function compareOnly(): void {
   const { receive } = DeviceConnection.prototype;
   const spy = vi.spyOn(DeviceConnection.prototype, 'receive').mockImplementation(function (text) {
-    const known = (name, value) => (['resumes', 'walked', 'filling'].includes(name) ? undefined : value);
+    const known = (name, value) => (['walked', 'filling'].includes(name) ? undefined : value);
     receive.call(this, JSON.stringify(JSON.parse(text), known));
   });
   onTestFinished(() => spy.mockRestore());

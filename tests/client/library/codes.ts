@@ -33,6 +33,7 @@ const OF_OTHERS: Reasons = {
   ERR_TRANSACTION: 'said of the databases of groups',
   ERR_OUTCOME: 'said of the databases of groups',
   ERR_HISTORY: 'said by the tools for recorded histories',
+  ERR_VERSION_MISMATCH: 'tested with earlier releases',
   ERR_INTERNAL: 'a bug, if it is met',
 };
 

@@ -28,7 +28,7 @@ export function runOpeningSuite(): void {
     expect(await refusal({ id: '' })).toBe('ERR_INVALID_ID');
     expect(await refusal({ listen: till.address?.port ?? 0 })).toBe('ERR_PORT_IN_USE');
     // An address that is kept for documentation.
-    expect(await refusal({ listen: '192.0.2.1:0' })).toBe('ERR_START');
+    expect(await refusal({ listen: '192.0.2.1:0', insecure: true })).toBe('ERR_START');
   });
 
   test('an option with a wrong name or type is refused, with advice', async () => {

@@ -109,8 +109,8 @@ test('exactly one of several clients that compete for a key gets it', async () =
 test('each member forwards a read to the leader, or serves it locally', async () => {
   await client.group.keys.put('till', 'open');
   for (const { group } of replicas) {
-    for (const at of ['current', 'leader'])
-      expect(await group.keys.get('till', { at })).toMatchObject({ value: 'open' });
+    for (const read of ['current', 'leader'])
+      expect(await group.keys.get('till', { read })).toMatchObject({ value: 'open' });
     await expect.poll(() => group.keys.get('till', { read: 'here' })).toMatchObject({ value: 'open' });
   }
   await client.group.keys.delete('till');
@@ -132,12 +132,12 @@ test('a watch delivers existing entries, then each change with its value', async
   expect(await next()).toEqual(['/settings/color', 'blue', 2]);
   await tree.remove('/settings/color');
   expect(await next()).toEqual(['/settings/color', undefined, 0]);
-  const { place } = watch;
+  const { cursor } = watch;
   watch.close();
   expect(await events.next()).toEqual({ done: true, value: undefined });
 
   await tree.create('/settings/size', 'small');
-  for await (const event of tree.watch('/settings', { recursive: true, from: place })) {
+  for await (const event of tree.watch('/settings', { recursive: true, from: cursor })) {
     expect(event).toMatchObject({ path: '/settings/size', value: 'small' });
     break;
   }
@@ -179,7 +179,7 @@ test('invalid input is rejected immediately, with advice', async () => {
     [() => tree.create('/a', 'x', { ephemeral: true }), 'ERR_OPTION', 'has no session'],
     [() => tree.create('/a', 'x', { sequentil: true }), 'ERR_OPTION', 'did you mean "sequential"'],
     [() => tree.set('/a', 'x', { version: -1 }), 'ERR_OPTION', 'integer, not -1'],
-    [() => tree.get('/a', { at: 'there' }), 'ERR_OPTION', '"current", "leader" or "here"'],
+    [() => tree.get('/a', { read: 'there' }), 'ERR_OPTION', '"current", "leader" or "here"'],
     [() => tree.batch([]), 'ERR_BATCH', '0 parts'],
     [() => tree.batch([{ kind: 'delete', path: '/a' }]), 'ERR_OPTION', 'not "delete"'],
     [() => keys.put('a', 7), 'ERR_INVALID_VALUE', 'expected a string'],

@@ -85,7 +85,7 @@ describe('the arguments of barista sim', () => {
       },
     ]);
     const one = await asked(
-      ...'--seed 7 --replicas 3 --clients 2 --hours 0.25 --faults none --history h --out o --shrink-runs 5 --shrink-minutes 1'.split(
+      ...'--seed 7 --replicas 3 --clients 2 --hours 0.25 --faults none --record h --out o --shrink-runs 5 --shrink-minutes 1'.split(
         ' ',
       ),
     );
@@ -147,7 +147,7 @@ describe('the arguments of barista sim', () => {
     ['--faults crahs', 'did you mean "crash"?'],
     ['--seeds many', 'Expected an integer from 1 to 1000000000.'],
     ['--seed 7 --seeds 10', '--seed and --seeds cannot be used together'],
-    ['--history h --minutes 1', '--record and --minutes cannot be used together'],
+    ['--record h --minutes 1', '--record and --minutes cannot be used together'],
     ['--jobs 2', '--first-seed and --jobs apply only to a search'],
     ['7', 'sim takes no arguments but was given 1'],
   ])('are refused with advice: %s', async (words, message) => {
@@ -219,7 +219,7 @@ describe('barista sim', () => {
     writeFileSync(file, '');
     for (const words of [
       ['--out', join(file, 'below'), '--minutes', '100'],
-      ['--history', join(tmp, 'none', 'history.jsonl')],
+      ['--record', join(tmp, 'none', 'history.jsonl')],
     ]) {
       const { status, out, error } = await runHere(['sim', '--out', tmp, ...words]);
       expect({ status, out }).toEqual({ status: 2, out: '' });

@@ -93,7 +93,12 @@ export const GROUP = {
       assert.match((await till.attempt('put price 9')).stderr, /ERR_DENIED/);
       await till.run('put till/sale tea --replicated 2');
       assert.equal(await asUser(shop, 'ann', till, 'get till/sale'), 'tea');
-      await depot.run(`user remove ann ${CA}`);
+      // The command issues itself a short-lived certificate, which OpenSSL checks against the real clock.
+      const { offsetMs } = shop;
+      shop.offsetMs = 0;
+      const removed = depot.run(`user remove ann ${CA}`);
+      shop.offsetMs = offsetMs;
+      await removed;
       await eventually(async () => assert.match(await asUser(shop, 'ann', till, 'get price'), /^ERR_/));
     },
 

@@ -96,6 +96,8 @@ function describeRequest({ replica, reply, isResent }: Request): readonly Captio
       return [{ tone: 'note', text: `${subject(replica)} has ${readableStamp(reply.stamp)}` }];
     case 'absent':
       return [{ tone: 'note', text: `${subject(replica)} has no value` }];
+    case 'served':
+      return [];
     case 'committed':
       return [{ tone: 'group', text: `${isResent ? 'a delayed write is ' : ''}committed at index ${reply.index}` }];
     case 'group-read':

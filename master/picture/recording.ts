@@ -29,6 +29,8 @@ export interface NamedWrite {
 export type Reply =
   | { readonly kind: 'accepted' | 'found'; readonly stamp: AcceptStamp }
   | { readonly kind: 'absent' }
+  /** The reply of another store, of which only the printed result is known. */
+  | { readonly kind: 'served' }
   | { readonly kind: 'missing'; readonly writes: readonly NamedWrite[] }
   | { readonly kind: 'committed' | 'group-read'; readonly index: number }
   | { readonly kind: 'failed'; readonly code: string };

@@ -37,9 +37,9 @@ export async function explore(
 }
 
 /** Removes ever smaller runs of choices, as long as `findUnder` still finds the same thing. It returns null otherwise. */
-export async function shrink<Found extends { readonly schedule: Schedule }>(
+export async function shrink<Found extends { readonly schedule: readonly unknown[] }>(
   found: Found,
-  findUnder: (schedule: Schedule) => Promise<Found | null>,
+  findUnder: (schedule: readonly Found['schedule'][number][]) => Promise<Found | null>,
 ): Promise<Found> {
   let best = found;
   let runs = 0;

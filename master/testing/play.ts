@@ -51,11 +51,8 @@ export interface Played {
   readonly judged?: { readonly report: ScriptReport; readonly violations: readonly Violation[] };
 }
 
-/** Runs a script on a cluster of its own. Never rejects, and resolves only when all its replicas have exited. */
-export async function play(lines: readonly ScriptLine[], options: PlayOptions): Promise<Played> {
-  const { world, timeLimitMs, stop, drawing, history } = options;
-  const { tap, newRunner } = history?.around(drawing ?? UNOBSERVED) ?? drawing ?? UNOBSERVED;
-  const played: Played = {
+export function nothingPlayed(): Played {
+  return {
     output: [],
     printedBy: [],
     problems: [],
@@ -65,6 +62,13 @@ export async function play(lines: readonly ScriptLine[], options: PlayOptions): 
     log: [],
     lastLine: 0,
   };
+}
+
+/** Runs a script on a cluster of its own. Never rejects, and resolves only when all its replicas have exited. */
+export async function play(lines: readonly ScriptLine[], options: PlayOptions): Promise<Played> {
+  const { world, timeLimitMs, stop, drawing, history } = options;
+  const { tap, newRunner } = history?.around(drawing ?? UNOBSERVED) ?? drawing ?? UNOBSERVED;
+  const played = nothingPlayed();
   let isOver = false;
   const incident = (error: BaristaError): void => void (isOver || played.incidents.push(error));
   let resolve = (): void => {};

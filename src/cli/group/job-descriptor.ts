@@ -22,10 +22,9 @@ export class JobDescriptor {
     this.#file = existsSync('/proc/self/fd') ? (createIn(tmpdir(), id) ?? createIn('/dev/shm', id)) : null;
   }
 
-  /** The `stdio` option of the job's shell. */
-  get stdio(): ('inherit' | 'ignore' | number)[] {
-    const further = this.#file === null ? [] : [...Array<'ignore'>(DESCRIPTOR - 3).fill('ignore'), this.#file];
-    return ['inherit', 'inherit', 'inherit', ...further];
+  /** The `stdio` option of the job's shell, after the standard streams. */
+  get stdio(): readonly ('ignore' | number)[] {
+    return this.#file === null ? [] : [...Array<'ignore'>(DESCRIPTOR - 3).fill('ignore'), this.#file];
   }
 
   /** Call it once the shell has started. */

@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { JobDescriptor } from './job-descriptor.js';
@@ -17,13 +17,17 @@ export const GRACE_MS = 1_500;
 export class Job {
   /** Resolves to the exit status of the shell, once the job has ended. */
   readonly ended: Promise<number>;
+  /** Resolves when the shell has exited, to words such as `status 1` or `SIGSEGV`. */
+  readonly shellEnded: Promise<string>;
+  /** The standard streams of a job that has pipes for them. */
+  readonly pipes: Pick<ChildProcessWithoutNullStreams, 'stdin' | 'stdout' | 'stderr'>;
   /** True if the job was stopped because of its deadline. */
   isOverdue = false;
   /**
-   * Whether the job gets its own process group. Not at a terminal, which lets only its foreground group read, and sends
+   * Whether the job gets its own process group. Not if it reads a terminal, which lets only its foreground group read, and sends
    * Ctrl-C to that whole group.
    */
-  readonly #hasGroup = process.stdin.isTTY !== true && process.platform !== 'win32';
+  readonly #hasGroup: boolean;
   readonly #shell: number | undefined;
   readonly #processes: JobProcesses | null;
   /** Null while the shell runs. */
@@ -40,7 +44,9 @@ export class Job {
     env: Readonly<Record<string, string>>,
     leftMs: () => number,
     onWait: (awaited: readonly JobProcess[]) => void,
+    streams: 'inherit' | 'pipe' = 'inherit',
   ) {
+    this.#hasGroup = (streams === 'pipe' || process.stdin.isTTY !== true) && process.platform !== 'win32';
     this.#onWait = onWait;
     const id = randomUUID();
     const watchdog = new JobWatchdog(id);
@@ -50,7 +56,7 @@ export class Job {
     const descriptor = new JobDescriptor(id);
     const shell = spawn(command, {
       shell: true,
-      stdio: descriptor.stdio,
+      stdio: [streams, streams, streams, ...descriptor.stdio],
       env: { ...process.env, ...env, BARISTA_JOB_IDS: ids },
       detached: this.#hasGroup,
     });
@@ -58,6 +64,12 @@ export class Job {
     this.#shell = shell.pid;
     this.#processes = shell.pid === undefined ? null : new JobProcesses(shell.pid, id, this.#hasGroup, descriptor);
     shell.on('error', () => this.#shellExited(1)).once('exit', (status) => this.#shellExited(status ?? 1));
+    this.pipes = shell as ChildProcessWithoutNullStreams;
+    this.shellEnded = new Promise((resolve) => {
+      shell
+        .on('error', ({ message }) => resolve(message))
+        .once('exit', (status, signal) => resolve(signal ?? `status ${status}`));
+    });
     this.ended = this.#supervise(watchdog, leftMs);
   }
 

@@ -2,7 +2,10 @@ import { mkdirSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, extname, join } from 'node:path';
 import { replaceUserFile } from '../../../master/output/user-file.js';
+import { type Failure, failureOf } from '../../../master/testing/judge.js';
+import { toBaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
+import type { Verdict } from './reporters.js';
 
 /** The characters of a script's name that are kept, so that a suffix still fits into a file name. */
 const NAME_CHARS_MAX = 60;
@@ -39,5 +42,19 @@ export class FailureFolder {
     } catch (thrown) {
       throw fileError('ERR_OUTPUT', thrown, 'write', join(this.#path ?? tmpdir(), name));
     }
+  }
+}
+
+/** `save` writes the files of the failure, and returns notes on them. The failure is reported even if it cannot. */
+export async function failedWith(
+  failures: readonly Failure[],
+  notes: readonly string[],
+  stop: AbortSignal,
+  save: () => Promise<readonly string[]>,
+): Promise<Verdict> {
+  try {
+    return { status: 'failed', failures, notes: [...notes, ...(stop.aborted ? [] : await save())] };
+  } catch (thrown) {
+    return { status: 'failed', failures: [...failures, failureOf(null, toBaristaError(thrown))], notes };
   }
 }

@@ -6,15 +6,19 @@ import { checkFolder } from '../lab/sim-scripts.js';
 import { openResults } from '../result-stream.js';
 import { GracefulShutdown } from '../server/graceful-shutdown.js';
 import { findScripts } from './find-scripts.js';
+import { ProgramTester } from './program-tester.js';
 import { isPassing, REPORTERS, type Result, type Verdict } from './reporters.js';
 import { loadScript } from './script-files.js';
 import type { TestRequest } from './test-command.js';
 import { Tester } from './tester.js';
 
+/** The name under which the generated scripts are reported. */
+const GENERATED = 'generated scripts';
+
 /** Tests the scripts, prints the report, and exits the process. */
 export async function runTests(request: TestRequest): Promise<void> {
   const began = performance.now();
-  const paths = findScripts(request.paths);
+  const paths = request.paths.length === 0 ? [GENERATED] : findScripts(request.paths);
   if (request.failures !== undefined) checkFolder(request.failures);
 
   const stopping = new AbortController();
@@ -34,11 +38,22 @@ export async function runTests(request: TestRequest): Promise<void> {
 
   const reporter = REPORTERS[request.reporter];
   const results: Result[] = [];
-  print(reporter.begin(paths.length));
-  const testing = testAll(paths, request, stopping.signal, (result) =>
-    print(reporter.result(result, results.push(result))),
-  );
-  await testing;
+  const report = (result: Result): void => print(reporter.result(result, results.push(result)));
+  const program = request.program === undefined ? null : new ProgramTester(request.program, request, stopping.signal);
+  const test = async (): Promise<void> => {
+    await program?.checkFormat();
+    print(reporter.begin(paths.length));
+    if (program === null) return testAll(paths, request, stopping.signal, report);
+    for (const path of paths)
+      report(
+        await resultOf(path, async () =>
+          request.paths.length === 0 ? program.search() : program.test(await loadScript(path)),
+        ),
+      );
+  };
+  const testing = test();
+  // The shutdown ends the process, with the signal's status.
+  await testing.catch((thrown) => (shutdown.begun ? undefined : Promise.reject(thrown)));
   print(reporter.end(results, performance.now() - began));
   await output.end();
   await shutdown.exit(results.every(isPassing) ? 0 : 1);
@@ -56,16 +71,12 @@ async function testAll(
   let reported = 0;
   const deferred: string[] = [];
   const test = async (path: string, mayStartProcesses: boolean): Promise<void> => {
-    const began = performance.now();
-    let verdict: Verdict;
-    try {
+    const result = await resultOf(path, async () => {
       const script = await loadScript(path);
-      if (!mayStartProcesses && tester.startsProcesses(script)) return void deferred.push(path);
-      verdict = await tester.test(script);
-    } catch (thrown) {
-      verdict = { status: 'failed', failures: [failureOf(null, toBaristaError(thrown))], notes: [] };
-    }
-    results.set(path, { ...verdict, path, ms: performance.now() - began });
+      return mayStartProcesses || !tester.startsProcesses(script) ? tester.test(script) : null;
+    });
+    if (result === null) return void deferred.push(path);
+    results.set(path, result);
     for (; results.has(paths[reported] ?? ''); reported++) report(results.get(paths[reported] as string) as Result);
   };
   // A simulated run occupies this thread, and would make the calls to real replicas time out. So those run afterwards.
@@ -75,4 +86,19 @@ async function testAll(
     for (const path of queue) if (!stop.aborted) await test(path, true);
   };
   await Promise.all(Array.from({ length: request.jobs }, work));
+}
+
+/** Times a test, and turns its error into a failure. A test that returns null has no result yet. */
+async function resultOf<Found extends Verdict | null>(
+  path: string,
+  test: () => Promise<Found>,
+): Promise<Result | (Found & null)> {
+  const began = performance.now();
+  const failed = (thrown: unknown): Verdict => ({
+    status: 'failed',
+    failures: [failureOf(null, toBaristaError(thrown))],
+    notes: [],
+  });
+  const verdict = await test().catch(failed);
+  return verdict === null ? (verdict as Found & null) : { ...verdict, path, ms: performance.now() - began };
 }

@@ -11,13 +11,12 @@ import { type Played, play, sourceOf } from '../../../master/testing/play.js';
 import { describeSchedule, replayOf } from '../../../master/testing/replay.js';
 import { optionsOf, Schedules, withSteps } from '../../../master/testing/schedule.js';
 import { hasChecks, linesWith } from '../../../master/testing/test-script.js';
-import { toBaristaError } from '../../base/errors.js';
 import { formatCount } from '../../base/printable.js';
 import type { ScriptLine } from '../../formats/script-source.js';
 import { describeUnjudged, NOTHING_JUDGED } from '../../lab/check/script-report.js';
 import { checkerFor } from '../lab/checker-for.js';
 import { checkSettings, type RunSettings, settingsOf, withPathsFrom } from '../lab/script-options.js';
-import { FailureFolder } from './failure-folder.js';
+import { FailureFolder, failedWith } from './failure-folder.js';
 import type { Verdict } from './reporters.js';
 import { type LoadedScript, loadScript, updateScript } from './script-files.js';
 import type { TestRequest } from './test-command.js';
@@ -79,7 +78,7 @@ export class Tester {
       const refusal = 'not updated: --update accepts neither a failed command nor a broken guarantee';
       const notes = [...played.log.map((line) => `log: ${line}`), ...(this.#request.update === true ? [refusal] : [])];
       const line = firstLineOf(failures);
-      return this.#failed(failures, notes, async () =>
+      return failedWith(failures, notes, this.#stop, async () =>
         this.#save(
           drawing ?? (await this.#redraw(script, settings, line)),
           this.#folder.nameFor(script.path, 'failed'),
@@ -134,7 +133,7 @@ export class Tester {
         (line) => `  ${line}`,
       ),
     ];
-    return this.#failed(found.failures, notes, () => this.#saveReplay(script, found));
+    return failedWith(found.failures, notes, this.#stop, () => this.#saveReplay(script, found));
   }
 
   async #saveReplay(script: LoadedScript, found: Counterexample): Promise<readonly string[]> {
@@ -152,19 +151,6 @@ export class Tester {
     const replay = await loadScript(write('.txt', lines));
     const drawing = await this.#redraw(replay, settingsOf(replay.options, {}), line);
     return [`replay: ${replay.path}`, ...this.#save(drawing, name, line)];
-  }
-
-  /** `save` writes the files of the failure, and returns notes on them. The failure is reported even if it cannot. */
-  async #failed(
-    failures: readonly Failure[],
-    notes: readonly string[],
-    save: () => Promise<readonly string[]>,
-  ): Promise<Verdict> {
-    try {
-      return { status: 'failed', failures, notes: [...notes, ...(this.#stop.aborted ? [] : await save())] };
-    } catch (thrown) {
-      return { status: 'failed', failures: [...failures, failureOf(null, toBaristaError(thrown))], notes };
-    }
   }
 
   #save(drawing: Drawing | undefined, name: string, line: number): readonly string[] {

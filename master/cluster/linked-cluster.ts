@@ -689,7 +689,9 @@ export class LinkedCluster implements Cluster {
       ? `It was killed, or failed to start. Start it first: ${this.#world.keepsData ? `restartServer ${id}, or ` : ''}joinServer ${id}`
       : isOther
         ? `${id} is a ${kind === 'server' ? 'client' : 'server'}. Name a ${kind}.`
-        : `Join it first: ${join}`;
+        : id.includes(',')
+          ? `Separate IDs with spaces, as in ${id.split(',').join(' ').trim()}`
+          : `Join it first: ${join}`;
     return new BaristaError('ERR_UNKNOWN_ID', `${absence} ${kind} ${id}`, { advice });
   }
 

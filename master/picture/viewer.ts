@@ -22,16 +22,16 @@ section { padding: 10px 12px; border: 1px solid var(--rule); border-radius: 8px;
 #replicas section { padding: 6px 8px; } #replicas section.changed { border-color: var(--write); }
 .listing { display: grid; grid-template-columns: 54px minmax(0, 1fr); margin-top: 3px; }
 .listing > :not(h3) { grid-column: 2; } .listing small { margin-left: 14px; }
-.folded section:not(.changed), .folded .listing:not(:has(.new)), #replicas.folded li:not(.new) { display: none; }
-#fit { grid-column: 1 / -1; } #fit[aria-pressed="true"] { border-color: var(--write); color: var(--write); }
+.folded .Log li:not(.new, :last-child) { display: none; }
+#fit, #unfold { grid-column: 1 / -1; } button[aria-pressed="true"] { border-color: var(--write); color: var(--write); }
 .fitted svg { max-width: 100%; height: auto; }
-#unfold { margin: 0 8px 8px; } #play { min-width: 64px; }
+#play { min-width: 64px; }
 h2 { margin: 0; font-size: 14px; } h3 { margin: 0; font-size: 12px; }
 small { margin-left: 8px; color: var(--note); font: 12px system-ui, sans-serif; }
 ul { margin: 0; padding: 0; list-style: none; max-height: 15em; overflow: auto; }
 li { padding-left: 2ch; font-size: 12px; white-space: pre-wrap; }
 li.new { color: var(--write); font-weight: 700; } li.new::before { content: "+"; display: inline-block; width: 2ch; margin-left: -2ch; }
-ul.Vector li { display: inline-block; margin-right: 1ch; }
+ul.Vector li, ul.Store li { display: inline-block; margin-right: 1ch; }
 @media (max-width: 1000px) {
   body { grid-template-columns: 100%; grid-template-rows: 55% 45%; }
   aside { border-left: 0; border-top: 1px solid var(--lane); } .hint { display: none; }
@@ -46,12 +46,12 @@ export const STATE_PANE = `<aside aria-label="State of the replicas and clients"
 <button id="next" type="button">Next →</button>
 <input id="position" type="range" min="0" max="0" value="0" aria-label="Step">
 <button id="fit" type="button" aria-pressed="false" hidden>Fit all replicas into the picture</button>
+<button id="unfold" type="button" aria-pressed="false" hidden>Show the older entries of the logs</button>
 <p id="current" aria-live="polite"></p>
 <p class="hint">Keys: ← → or k j, Home, End. Click a row to go there. + marks a new entry.</p>
 <noscript><p>Stepping needs JavaScript.</p></noscript>
 </nav>
 <div id="replicas" tabindex="0"></div>
-<button id="unfold" type="button" hidden>Show the unchanged entries too</button>
 </aside>`;
 
 /** The global `viewer`, which VIEWER_SCRIPT defines. */
@@ -70,6 +70,7 @@ let steps = [];
 let pool = [];
 let at = 0;
 let player = 0;
+let showsWholeLogs = false;
 const PLAY_STEP_MS = 1200;
 
 function element(tag, text, ...children) {
@@ -119,7 +120,7 @@ function reveal(top, bottom) {
   else if (below > 0) pane.scrollTop += Math.min(above, below);
 }
 
-// Scrolls to the cards that the step has changed. If they do not fit together, only their new entries are shown.
+// Scrolls to the cards that the step has changed. If they do not fit together, the logs show only their new and last entries.
 function revealChanges() {
   const pane = byId('replicas');
   const span = () => {
@@ -142,9 +143,10 @@ function offerFit() {
   byId('fit').hidden = scrollWidth <= clientWidth && !classList.contains('fitted');
 }
 
-function fold(isFolded) {
-  byId('replicas').classList.toggle('folded', isFolded);
-  byId('unfold').hidden = !isFolded;
+function fold(isCrowded) {
+  const pane = byId('replicas');
+  pane.classList.toggle('folded', isCrowded && !showsWholeLogs);
+  byId('unfold').hidden = !showsWholeLogs && !(isCrowded && pane.querySelector('.Log li:not(.new, :last-child)'));
 }
 
 function show(index, scrolls = true) {
@@ -210,7 +212,11 @@ byId('fit').onclick = () => {
   show(at);
 };
 addEventListener('resize', offerFit);
-byId('unfold').onclick = () => fold(false);
+byId('unfold').onclick = () => {
+  showsWholeLogs = !showsWholeLogs;
+  byId('unfold').setAttribute('aria-pressed', showsWholeLogs);
+  show(at);
+};
 byId('next').onclick = () => go(at + 1);
 byId('position').oninput = (event) => go(Number(event.target.value));
 byId('diagram').onclick = (event) => {

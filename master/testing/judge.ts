@@ -64,6 +64,8 @@ export function judge(script: TestScript, played: Played): readonly Failure[] {
   ].filter(({ benign }) => benign !== 'refusal' || report === undefined);
 }
 
+const NO_LINK =
+  'The client has no link to a replica that responds. Add one with createConnection, or resume its replica.';
 const ACCEPT_WARNING = "If that is intended, list this line in the script's .err file.";
 
 /** Returns the failure, refusal and remarks of a command that nothing expects. `printed` has the lines of the `.out` file. */
@@ -77,7 +79,8 @@ function unexpected(script: TestScript, checked: Checked, printed: ReadonlySet<s
   if (status > 0) {
     // A failure that is part of the output, such as that of a read without a link, is expected if the file has it.
     const isListed = script.out !== null && (script.err !== null || actual.every((it) => printed.has(it)));
-    return isListed || expectsFailure(checked) ? [] : [mistakeAt(line, `${commandAt(script, line)} failed`, shown)];
+    const details = actual.at(-1)?.endsWith(':ERR_CONN') === true ? [...shown, NO_LINK] : shown;
+    return isListed || expectsFailure(checked) ? [] : [mistakeAt(line, `${commandAt(script, line)} failed`, details)];
   }
   if (isRefused && script.out === null && expects.length + conditions.length === 0) {
     return [

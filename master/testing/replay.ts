@@ -5,6 +5,13 @@ import { firstLineOf } from './judge.js';
 import { optionsOf, withSteps } from './schedule.js';
 import type { TestScript } from './test-script.js';
 
+const REPLAY_TITLE = '# Replays schedule';
+
+/** True for a script that `replayOf` has made. */
+export function isReplay({ lines: [first] }: TestScript): boolean {
+  return first?.kind === 'text' && first.text.startsWith(REPLAY_TITLE);
+}
+
 /**
  * Returns the lines of a script that replays a counterexample, those of its `.err` file, and the line at which it fails.
  * `options` are all those of the run.
@@ -14,10 +21,7 @@ export function replayOf(
   { seed, schedule, failures }: Counterexample,
   options: readonly string[],
 ): { readonly lines: readonly string[]; readonly err: readonly string[] | null; readonly line: number } {
-  const lines = [
-    `# Replays schedule ${seed} of ${printable(script.path)}.`,
-    `options ${options.map(asWord).join(' ')}`,
-  ];
+  const lines = [`${REPLAY_TITLE} ${seed} of ${printable(script.path)}.`, `options ${options.map(asWord).join(' ')}`];
   const moved = new Map<string, number>();
   for (const line of withSteps(script.lines, schedule)) {
     // A line that is not text becomes another one with a syntax error.

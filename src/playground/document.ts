@@ -30,6 +30,7 @@ export function documentOf({ code, style, licenses, version }: Parts): string {
 <h1>Barista playground<small>${escaped(version)}</small></h1>
 <label>Lesson <select id="lessons"><option disabled selected>Your script</option></select></label>
 <button id="next-lesson" type="button">Next lesson</button>
+<button id="new" type="button">New</button>
 <button id="discard" type="button" hidden>Delete draft</button>
 <span id="shared" role="status"></span>
 <button id="help" type="button">Commands</button>

@@ -123,7 +123,43 @@ describe.skipIf(!hasChromium)('the playground', () => {
     if (PICTURES !== undefined) await page.screenshot({ path: `${PICTURES}/playground.png` });
     await audit(page, 'broken');
     await page.click('#replay');
-    expect(await read('problems')).toContain('+ table-1:espresso');
+    await expect.poll(() => read('summary')).toBe('The run has an anomaly that read-your-writes would have prevented.');
+    expect(await page.getAttribute('#report', 'data-status')).toBe('anomaly');
+    expect(await read('problems')).toMatch(/does not read its own write.*\+ table-1:espresso/s);
+  });
+
+  test("starts an empty script, and shows every replica's state at every line, at 1280 by 800", async () => {
+    const { page, read, write } = await open();
+    await page.setViewportSize({ width: 1280, height: 800 });
+    await page.click('#new');
+    await expect.poll(() => read('summary')).toContain('nothing to judge');
+    expect([await page.getByRole('textbox').textContent(), await page.isVisible('#lesson')]).toEqual(['', false]);
+
+    await write('joinServers a b c\njoinClient x a\nput x k 1\nstabilize\npartition a | b c\nput x k 2\nheal');
+    await expect.poll(() => read('current')).toContain('heal');
+    const shown = () =>
+      [...document.querySelectorAll('#replicas section')].slice(0, 3).map((card) => {
+        const { left, bottom } = card.getBoundingClientRect();
+        // biome-ignore lint/performance/useDomNodeTextContent: hidden entries must not count.
+        return card.contains(document.elementFromPoint(left + 20, bottom - 3)) && card.innerText.replace(/\s+/g, ' ');
+      });
+    const card = (value) => expect.stringMatching(`Vector .*a#1:${value}.*Log .*put k:${value} Store k:${value}$`);
+    for (const first of [2, 2, 1, 1]) {
+      expect(await page.evaluate(shown)).toEqual([card(first), card(1), card(1)]);
+      if (PICTURES !== undefined) await page.screenshot({ path: `${PICTURES}/own-script.png` });
+      await page.click('#previous');
+    }
+  });
+
+  test.each([
+    ['jionServer a', 'The Commands button lists the commands'],
+    ['joinServers a b c\npartition a,b | c', 'Separate IDs with spaces, as in a b'],
+    [`${JOINS}breakConnection c s\nget c k`, 'The client has no link to a replica'],
+  ])("explains %j in its own terms, without a lesson's text", async (script, advice) => {
+    const { page, read, write } = await open();
+    await write(script);
+    await expect.poll(() => read('problems')).toContain(advice);
+    expect(await page.isVisible('#lesson')).toBe(false);
   });
 
   test('follows the cursor, completes, and marks errors', async () => {
@@ -183,6 +219,9 @@ describe.skipIf(!hasChromium)('the playground', () => {
     await wide.read('summary');
     expect(await wide.page.evaluate(areChangesInView)).toEqual([true]);
     await audit(wide.page, 'folded');
+    await wide.page.click('#unfold');
+    await wide.page.click('#previous');
+    expect(await wide.page.locator('#replicas li:not(:visible)').count()).toBe(0);
 
     await wide.page.setViewportSize({ width: 360, height: 640 });
     await wide.page.click('#previous');

@@ -34,6 +34,7 @@ export class Workspace {
     this.#menu.append(...lessons.map(({ title }, i) => new Option(title, addressOf(i))), this.#draftMenu);
     this.#menu.onchange = () => this.open(this.#menu.value);
     byId('next-lesson').onclick = () => this.open(addressOf(this.#lesson + 1));
+    byId('new').onclick = () => this.open(fragmentOf('') as string);
     byId('discard').onclick = () => this.#discard();
     addEventListener('hashchange', () => this.loadAddress());
     addEventListener('storage', () => this.#showMenu());
@@ -69,6 +70,7 @@ export class Workspace {
     this.#lesson = draft?.lesson ?? this.#lessonOf(text);
     byId('shared').textContent = '';
     this.#showLesson();
+    this.#showLessonFor(text);
     this.#showMenu();
     this.#host.load(text);
   }
@@ -78,6 +80,7 @@ export class Workspace {
     byId('shared').textContent = '';
     if (isSwitch && this.#draft === null && this.#lessonOf(text) >= 0) return void this.putIntoAddress();
 
+    this.#showLessonFor(text);
     const draft = saveDraft(this.#draft, text, this.#lesson);
     this.#isUnsaved = draft === null;
     byId('shared').textContent =
@@ -116,13 +119,19 @@ export class Workspace {
 
   #showLesson(): void {
     const { title = '', html = '', introduction = '' } = this.#lessons[this.#lesson] ?? {};
-    byId('lesson').hidden = title === '';
     byId('lesson').scrollTop = 0;
     byId('lesson-title').textContent = title;
     byId('lesson-text').innerHTML = html;
     byId('introduction').innerHTML = introduction;
     byId('background').hidden = introduction === '';
     byId('next-lesson').hidden = title === '' || this.#lesson === this.#lessons.length - 1;
+  }
+
+  /** Hides the lesson's text once the script has none of its commands left. */
+  #showLessonFor(text: string): void {
+    const lines = new Set(text.split('\n'));
+    const own = this.#lessons[this.#lesson]?.script.split('\n') ?? [];
+    byId('lesson').hidden = !own.some((line) => /^\w+ /.test(line) && lines.has(line));
   }
 
   #showMenu(): void {

@@ -91,8 +91,10 @@ function verdictOf(
     const asWritten = count === 0 ? 'The script fails.' : 'The script fails as written, with no step added.';
     return { status: 'failed', summary: seed === 0 ? asWritten : `Schedule ${seed} breaks the script. It adds:` };
   }
-  if (finding === 'varies')
-    return { status: 'varies', summary: `No anomaly, but the output depends on the schedule. Schedule ${seed} adds:` };
+  if (finding === 'varies') {
+    const added = seed === 0 ? 'The script replays one that misses an expect line.' : `Schedule ${seed} adds:`;
+    return { status: 'varies', summary: `No anomaly, but the output depends on the schedule. ${added}` };
+  }
   if (finding !== 'nothing') {
     const names = [...new Set(report.anomalies.map(({ guarantee }) => guarantee))].join(' and ');
     const what = `an anomaly that ${names} would have prevented.`;

@@ -2,6 +2,7 @@ import { ClientHistory } from '../../../master/output/client-history.js';
 import type { Drawing } from '../../../master/picture/drawing.js';
 import { type Failure, judge, mistakeAt } from '../../../master/testing/judge.js';
 import { type Played, play } from '../../../master/testing/play.js';
+import { isReplay } from '../../../master/testing/replay.js';
 import { optionsOf, type Schedule, withSteps } from '../../../master/testing/schedule.js';
 import type { TestScript } from '../../../master/testing/test-script.js';
 import { BaristaError } from '../../base/errors.js';
@@ -49,9 +50,11 @@ export async function tryUnder(script: TestScript, schedule: Schedule, drawing?:
   const report = { ...whole, anomalies };
   drawing?.mark(anomalies);
 
+  // A schedule that was written into the script is judged as it was before.
+  const isScheduled = schedule.length > 0 || isReplay(script);
   const kindOf = ({ benign, isUpdatable, line }: Failure): Problem['kind'] => {
     if (benign !== undefined) return 'remark';
-    if (schedule.length === 0) return 'failure';
+    if (!isScheduled) return 'failure';
     if (isUpdatable) return 'varies';
     const unmet = played.failed.find((it) => it.unmet !== null && it.unmet === line && it.error === null);
     return unmet !== undefined && anomalies.some((it) => it.line <= unmet.line) ? 'anomaly' : 'failure';
@@ -97,7 +100,11 @@ function refusalsIn({ failed }: Played): readonly Problem[] {
 export function problemOf({ line, message, details, error }: Failure, kind: Problem['kind']): Problem {
   // The details of a remark say how a test accepts it.
   if (kind === 'remark') return { kind, line, text: message };
-  const advice = error === undefined ? [] : [advisedAt('master', error).advice];
+  // A page has no command line.
+  const advice =
+    error === undefined
+      ? []
+      : [advisedAt('master', error).advice.replace('`barista help script-commands`', 'The Commands button')];
   const title = kind === 'varies' ? 'This output depends on the schedule:' : message;
   return { kind, line, text: [title, ...advice, ...details].join('\n') };
 }

@@ -23,6 +23,8 @@ const PRINTING: ReadonlySet<string> = new Set(['get', 'put', 'printStore']);
 const SILENCING: ReadonlySet<string> = new Set(['killServer', 'retireServer', 'pause']);
 /** These check Barista's own state. */
 const UNCHECKABLE: ReadonlySet<string> = new Set([EXPECT_CONVERGED.name, 'expectRemark', 'check']);
+/** A prompt has no line ending, so those of the silent commands precede the next result. */
+const PROMPTS = /^(?:\w{0,16}[>$] ?)+/;
 /** Course projects commonly number their clients from here. */
 const FIRST_CLIENT = 5;
 
@@ -150,7 +152,8 @@ export class Dialogue {
   take(line: string): void {
     const fence = this.#fences[this.#passed];
     if (fence === undefined || this.isOver) return;
-    const answer = this.#answerIn(stripVTControlCharacters(line).trim(), fence.key);
+    const text = stripVTControlCharacters(line).trim();
+    const answer = this.#answerIn(text, fence.key) ?? this.#answerIn(text.replace(PROMPTS, ''), fence.key);
     if (answer === null) return;
     if (answer.key !== fence.key) return void this.#pending.push(answer);
     const commands = this.#commands.slice(this.answered.length, fence.after);

@@ -283,8 +283,11 @@ class ValueJudge {
       for (const [to, step] of from.newer) if (!paths.has(to)) paths.set(to, [...path, step]);
     const cycle = paths.get(older)?.concat(edge);
     if (cycle === undefined) return void older.newer.set(newer, edge);
+    const reasons = cycle.map(({ reason }) => reason);
+    if (cycle.some((it) => it.rule === 'convergence'))
+      reasons.push('Either that stabilize did not deliver every write, or the store orders the writes wrongly.');
     const rules = [...new Set(cycle.map((it) => it.rule))].sort();
-    this.#fail(rules, `No order of the writes of ${newer.key} explains this.`, ...cycle.map(({ reason }) => reason));
+    this.#fail(rules, `No order of the writes of ${newer.key} explains this.`, ...reasons);
   }
 
   #fail(rules: readonly string[], ...reasons: readonly string[]): void {

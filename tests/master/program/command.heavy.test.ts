@@ -64,6 +64,12 @@ describe('generated scripts', () => {
     expect((await run(store(name), 'a.txt', ...lenient)).exitCode).toBe(0);
   });
 
+  test.each(['> > > ', '>>> ', 'master> master> '])('pass a store that prompts with %j', async (prompts) => {
+    expect(await exercise().run(`${store('Lamport clocks')} | sed 's/^/${prompts}/'`, '--scripts', '2')).toMatchObject({
+      exitCode: 0,
+    });
+  });
+
   test('pass Barista on real processes', async () => {
     expect(await exercise().run(BARISTA, '--scripts', '3', '--seed', '1', '--forbid-err-dep')).toMatchObject({
       exitCode: 0,

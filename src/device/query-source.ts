@@ -19,15 +19,17 @@ export function queriesOf(core: DeviceCore, blobs?: BlobStorage): Queries {
 }
 
 function open(core: DeviceCore, files: SegmentFiles): Queries {
-  const watchers = new Set<(keys: Iterable<string> | null) => void>();
+  /** By the single key that they watch; under null, those of ranges. */
+  const watchers = new Map<string | null, Set<Parameters<Source['watch']>[1]>>();
   // The preview of a merge depends on which keys are loaded, which can change without a change to any key.
   const holdings = (): string => JSON.stringify([core.meta.follow, core.meta.loaded, core.meta.denied]);
   let held = '';
   const source: Source = {
-    watch: (_, changed) => {
+    watch: ({ key = null }, changed) => {
       if (watchers.size === 0) held = holdings();
-      watchers.add(changed);
-      return () => void watchers.delete(changed);
+      const alike = (watchers.get(key) ?? new Set()).add(changed);
+      watchers.set(key, alike);
+      return () => void (alike.delete(changed) && alike.size === 0 && watchers.delete(key));
     },
     read: (read) => promised((done) => core.read((view) => read(stateOf(view)), done)),
     readNow: (read) => {
@@ -51,7 +53,12 @@ function open(core: DeviceCore, files: SegmentFiles): Queries {
     held = holdings();
     const written = event.kind === 'data' ? event.keys : [];
     const keys = held === before ? written : null;
-    for (const changed of watchers) changed(keys);
+    // A change of the link, or of what is loaded, may concern any result.
+    const concerned = keys === null || event.kind !== 'data' ? [...watchers.keys()] : [null, ...keys];
+    for (const key of concerned) {
+      for (const changed of watchers.get(key) ?? [])
+        changed(key === null || keys === null || event.kind !== 'data' ? keys : [key]);
+    }
   });
   return queries;
 }

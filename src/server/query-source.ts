@@ -5,7 +5,7 @@ import { compareKeys } from '../base/ids.js';
 import { isRefused, promised } from '../base/outcome.js';
 import { isReservedKey } from '../base/reserved-keys.js';
 import type { Cancel, Clock } from '../base/time.js';
-import type { Source, State, Stored } from '../client/query/source.js';
+import type { Extent, Source, State, Stored } from '../client/query/source.js';
 import { millisecondsOf } from '../client/session/stamp.js';
 import type { KeyEntry } from '../kv/core/ports/storage.js';
 import { STEP_MS } from '../kv/core/time/time-of-day.js';
@@ -38,7 +38,7 @@ export class ReplicaSource implements Source {
     this.#clock = clock;
   }
 
-  watch(prefix: string, changed: Watcher['changed']): Cancel {
+  watch({ prefix }: Extent, changed: Watcher['changed']): Cancel {
     const watcher: Watcher = { prefix, changed, feed: null };
     this.#watchers.add(watcher);
     this.#timer ??= setInterval(() => this.#checkTime(), TIME_CHECK_MS).unref();

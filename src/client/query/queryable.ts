@@ -22,6 +22,7 @@ import type {
   QueryOptions,
   Row,
 } from './api.js';
+import { LiveRows } from './live-rows.js';
 import { type Follow, liveStore } from './live-store.js';
 import { keyRangeOf, listingOf, rankOf, type Selector, selectorOf } from './order.js';
 import type { Queries } from './queries.js';
@@ -57,7 +58,7 @@ interface Plan {
   /** True if the table ends with the query. */
   readonly owns: boolean;
   readonly selector: Selector;
-  readonly query: Pick<Query, 'onInvalid' | 'partial'>;
+  readonly query: Pick<Query, 'onInvalid' | 'partial' | 'reverse'>;
   /** Why the query has no result yet. */
   failure?: BaristaError | null;
 }
@@ -184,25 +185,10 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
 
   #rows(plan: Plan): Follow<Row<V>[] & Completeness> {
     const { table, selector } = plan;
-    // Each query decodes its own values, so a program that modifies one corrupts no index.
-    const decoded = new WeakMap<Uint8Array, Row<V> | BaristaError>();
-    let entries: readonly Stored[] = [];
+    const rows = new LiveRows<V>(table, plan.query.reverse === true, (...entry) => this.#decode(...entry));
     const follow = this.#follow(
       plan,
-      (state, invalid) => {
-        entries = table.entries(selector.listings(table.runs, table.ordering.isMulti), state, entries);
-        const rows: Row<V>[] = [];
-        for (const { key, value, isPending: pending } of entries) {
-          let row = decoded.get(value) ?? this.#decode(key, value, pending);
-          if (row instanceof BaristaError) invalid.push([key, row]);
-          else {
-            if (row.pending !== pending) row = { ...row, pending };
-            rows.push(row);
-          }
-          decoded.set(value, row);
-        }
-        return rows;
-      },
+      (state, invalid) => rows.read(selector.listings(table.runs, table.ordering.isMulti), state, invalid),
       (a, b) => a.length === b.length && a.every((row, i) => row === b[i]),
     );
     // A copy, since the program may sort its array.

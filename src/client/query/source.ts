@@ -42,10 +42,10 @@ export interface State {
 /** The data of a device or replica. */
 export interface Source {
   /**
-   * Reports changed keys, which include all with the prefix; null if any may have changed. It need not report an
+   * Reports changed keys, which include all of the extent; null if any may have changed. It need not report an
    * expiry. It may report an empty list first, and the keys only at the start of the next `read`.
    */
-  watch(prefix: string, changed: (keys: Iterable<string> | null) => void): Cancel;
+  watch(extent: Extent, changed: (keys: Iterable<string> | null) => void): Cancel;
   /**
    * Calls `read`, and resolves once its state may be shown. A call that throws may be repeated. While there is no whole
    * state, it resolves without a call, and reports a change later.

@@ -8,6 +8,8 @@ import type { Extent, State, Stored } from './source.js';
 const KEYS_MAX = 1_000_000;
 /** The most keys that one step loads, so that other work continues while an index is built. */
 const STEP_KEYS = 8_192;
+/** The most changed listings that a table remembers. */
+const TOUCHED_MAX = 1_024;
 
 /** Its `value` is a copy of its own, and the same object until the bytes change. */
 interface Item extends Stored {
@@ -47,6 +49,9 @@ export class Table {
   readonly #changed = new Set<string>();
   /** The key at which loading continues; null when the table is complete. */
   #next: string | null;
+  /** The version at which each listing last changed. It has all changes after the version `#touchedFrom`. */
+  readonly #touched = new Map<string, number>();
+  #touchedFrom = 0;
   /** The keys from before a reload that it has not met yet. */
   #unseen = new Set<string>();
 
@@ -79,6 +84,17 @@ export class Table {
     return listings.map((listing) => this.item(this.extent.prefix + keyOf(listing)) as Stored);
   }
 
+  /** The listings whose entries have changed since a version; null if any may have. */
+  touchedSince(version: number): ReadonlySet<string> | null {
+    if (version < this.#touchedFrom) return null;
+    return new Set([...this.#touched].filter(([, at]) => at > version).map(([listing]) => listing));
+  }
+
+  #forgetTouched(): void {
+    this.#touched.clear();
+    this.#touchedFrom = this.version + 1;
+  }
+
   protected item(key: string): Stored | undefined {
     return this.#items.get(key);
   }
@@ -96,6 +112,7 @@ export class Table {
   }
 
   reload(): void {
+    this.#forgetTouched();
     this.error = null;
     this.#next = this.extent.from;
     this.#unseen = new Set(this.#items.keys());
@@ -106,6 +123,7 @@ export class Table {
     for (const all of [this.#items, this.#changed, this.invalid, this.#unseen]) all.clear();
     [this.#sorted, this.#expiring, this.wasLoaded, this.error, this.ordering] = [[], [], false, error, ordering];
     this.#next = error === null ? this.extent.from : null;
+    this.#forgetTouched();
     this.version += 1;
   }
 
@@ -172,6 +190,8 @@ export class Table {
     const expires = ({ expiresAt }: Item): boolean => expiresAt !== null;
     this.#sorted = resorted(this.#sorted, ascending, listingsOf(removed), listingsOf(added));
     this.#expiring = resorted(this.#expiring, byExpiry, removed.filter(expires), added.filter(expires));
+    if (this.#touched.size + removed.length + added.length > TOUCHED_MAX) this.#forgetTouched();
+    else for (const listing of listingsOf([...removed, ...added])) this.#touched.set(listing, this.version + 1);
     if (removed.length + added.length > 0) this.version += 1;
     if (this.#items.size <= KEYS_MAX) return;
     const advice = 'Use a narrower prefix, or a scan.';

@@ -4,6 +4,7 @@ import {
   isArrayText,
   isObjectText,
   isTooDeep,
+  type JsonIn,
   jsonIn,
   patchedBy,
   valuesOf,
@@ -98,17 +99,22 @@ export function exactUnder(name: string): string | undefined {
   return BY_EXACT_NAME.get(name);
 }
 
+/** The next merge of a replay begins with this value, which need not be decoded and validated again. */
+let lastResult: { readonly bytes: Uint8Array; readonly text: JsonIn } | null = null;
+
 /**
  * Applies `change` to the JSON in `current` and keeps the white space around it. Undefined if `current` is not JSON, or
  * nothing changes.
  */
 function changed(current: Uint8Array, change: (json: string) => string | undefined): Uint8Array | undefined {
-  const there = jsonOf(current);
+  const there = current === lastResult?.bytes ? lastResult.text : jsonOf(current);
   const json = there === undefined ? undefined : change(there.json);
-  return there === undefined || json === undefined ? UNCHANGED : bytesOf(`${there.before}${json}${there.after}`);
+  if (there === undefined || json === undefined) return UNCHANGED;
+  lastResult = { bytes: bytesOf(`${there.before}${json}${there.after}`), text: { ...there, json } };
+  return lastResult.bytes;
 }
 
-function jsonOf(bytes: Uint8Array): ReturnType<typeof jsonIn> | undefined {
+function jsonOf(bytes: Uint8Array): JsonIn | undefined {
   const text = textOf(bytes);
   return text === null ? undefined : jsonIn(text);
 }

@@ -27,15 +27,17 @@ export function formPatch(opened: string, { edited, whole = [] }: Form, always: 
     const differs = (): boolean => from !== to && differencesOf(fieldsOfText(from), fieldsOfText(to)).length > 0;
     const hasAlways = to !== 'null' && always.some((it) => it.startsWith(`${pointer}/`));
     const isWritten = isInWritten || always.includes(pointer) || (whole.includes(pointer) && (hasAlways || differs()));
+    if (from === to && !isWritten && !hasAlways) return undefined;
     if (!isObjectText(from) || !isObjectText(to)) return isWritten || hasAlways || differs() ? to : undefined;
 
     const before = membersIn(from);
     const after = membersIn(to);
     // A field that is always written is also removed if both values lack it.
     const named = always.filter((it) => it.slice(0, it.lastIndexOf('/')) === pointer).map(lastNameOf);
-    const members = [...new Set([...after.keys(), ...before.keys(), ...named])].map(
-      (name): Member => [name, patchAt([...path, name], before.get(name), after.get(name), isWritten)],
-    );
+    const mayChange = (name: string): boolean => isWritten || hasAlways || before.get(name) !== after.get(name);
+    const members = [...new Set([...after.keys(), ...before.keys(), ...named])]
+      .filter(mayChange)
+      .map((name): Member => [name, patchAt([...path, name], before.get(name), after.get(name), isWritten)]);
     return objectOf(members) ?? (isWritten ? '{}' : undefined);
   };
   return patchAt([], opened, edited);

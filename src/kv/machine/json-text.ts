@@ -25,7 +25,7 @@ interface ObjectText {
 export const DEPTH_MAX = 100;
 
 /** A JSON value with the white space around it. */
-interface JsonIn {
+export interface JsonIn {
   readonly before: string;
   readonly json: string;
   readonly after: string;
@@ -64,7 +64,7 @@ export function valuesOf(object: string): ReadonlyMap<string, string> {
 
 /** Like `valuesOf` for one name, without the cost of a map. */
 export function memberValue(object: string, name: string): string | undefined {
-  return membersOf(object).members.findLast((member) => member.name === name)?.value;
+  return membersOf(object, new Set([name])).members.findLast((member) => member.name === name)?.value;
 }
 
 /** Adds a member to an object that has none of that name. */
@@ -91,9 +91,9 @@ export function isTooDeep(json: string): boolean {
 export function patchedBy(target: string | undefined, patch: string): string {
   if (!isObjectText(patch)) return patch;
   const changes = membersOf(patch);
-  const there = isObjectText(target) ? membersOf(target) : null;
-  if (there !== null && changes.members.length === 0) return target as string;
+  if (isObjectText(target) && changes.members.length === 0) return target;
   const changed = new Map(changes.members.map((member) => [member.name, member]));
+  const there = isObjectText(target) ? membersOf(target, changed) : null;
   const lastAt = new Map(there?.members.map(({ name }, at) => [name, at]));
   const texts: string[] = [];
   for (const [at, member] of (there?.members ?? []).entries()) {
@@ -127,9 +127,15 @@ function indentOf(members: readonly Member[]): string {
   return head.slice(0, afterSpace(head, 0));
 }
 
-function membersOf(object: string): ObjectText {
+/**
+ * Splits an object. With `wanted`, adjacent members of other names are not split, except the last of the object. They count as
+ * one member, with the name of the first, so a patch of a large object costs little more than a scan.
+ */
+function membersOf(object: string, wanted?: Pick<ReadonlySet<string>, 'has'>): ObjectText {
   const members: Member[] = [];
   let from = 1;
+  /** The first of the members that are being passed over. */
+  let passed: { readonly name: string; readonly from: number } | null = null;
   for (;;) {
     const nameAt = afterSpace(object, from);
     if (object.charAt(nameAt) === '}') return { members, tail: '' };
@@ -138,12 +144,16 @@ function membersOf(object: string): ObjectText {
     const valueEnd = endOfValue(object, valueAt);
     const next = afterSpace(object, valueEnd);
     const isLast = object.charAt(next) === '}';
-    members.push({
-      name: JSON.parse(object.slice(nameAt, nameEnd)) as string,
-      head: object.slice(from, valueAt),
-      value: object.slice(valueAt, valueEnd),
-      after: isLast ? '' : object.slice(valueEnd, next),
-    });
+    const plain = object.slice(nameAt + 1, nameEnd - 1);
+    const name = plain.includes('\\') ? (JSON.parse(`"${plain}"`) as string) : plain;
+    if (wanted?.has(name) === false && !isLast) passed ??= { name, from };
+    else {
+      if (passed !== null)
+        members.push({ name: passed.name, head: '', value: object.slice(passed.from, from - 1), after: '' });
+      passed = null;
+      const [head, value] = [object.slice(from, valueAt), object.slice(valueAt, valueEnd)];
+      members.push({ name, head, value, after: isLast ? '' : object.slice(valueEnd, next) });
+    }
     if (isLast) return { members, tail: object.slice(valueEnd, next) };
     from = next + 1;
   }

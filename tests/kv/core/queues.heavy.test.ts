@@ -1,10 +1,12 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
+import { LongHistories } from '../../../src/kv/core/keys/long-histories.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import type { AcceptStamp } from '../../../src/kv/core/model/write.js';
+import { KvFolding } from '../../../src/kv/machine/kv-folding.js';
 import { Counted } from './counted.js';
 import { EAGER, fold, introduce, pull, settle } from './replicas.js';
-import { DELETE, put } from './sites.js';
+import { DELETE, HOUR, lasting, patch, put, Sites } from './sites.js';
 
 const jobOf = (i: number): string => `job/${String(i).padStart(5, '0')}`;
 
@@ -86,4 +88,40 @@ test('polling an emptied queue is cheap, and finds a job that is put back', () =
   expect(site.workOf(() => expect(site.scan().entries).toEqual([]))).toBeLessThan(atFirst / 100);
   site.write(jobOf(500), put('again'));
   expect(site.scan().entries[0]?.key).toBe(jobOf(500));
+});
+
+test('a scan skips expired keys, and finds them again once a fast clock is corrected', () => {
+  const [site] = Sites.today().cluster('a');
+  for (let i = 0; i < 1_000; i++) site.batch({ [jobOf(i)]: lasting('call', HOUR) });
+  const read = vi.spyOn(LongHistories.prototype, 'readEntry');
+  onTestFinished(() => read.mockRestore());
+  const scan = () => {
+    read.mockClear();
+    const request = { range: { from: 'job/', before: 'job0' }, reverse: false, after: null, entriesMax: 2_000 };
+    const { entries } = site.replica.reader.scan({ ...request, hold: false, snapshot: null, needs: null }, site.now);
+    return { found: entries.length, reads: read.mock.calls.length };
+  };
+  site.skewMs = 2 * HOUR;
+  expect(scan().reads).toBeGreaterThanOrEqual(1_000);
+  expect(scan()).toEqual({ found: 0, reads: expect.toSatisfy((reads) => reads < 10) });
+  site.batch({ [jobOf(500)]: put('again') });
+  expect(scan().found).toBe(1);
+  site.skewMs = 0;
+  expect(scan().found).toBe(1_000);
+});
+
+test.each([
+  [1, 100_000],
+  [2_000, 1_000],
+])('%i patched records of %i bytes are patched at their first read only', (count, bytes) => {
+  const [site] = Sites.today().cluster('a');
+  const keys = Array.from({ length: count }, (_, i) => jobOf(i));
+  for (const operation of [put(`{"note":"${'x'.repeat(bytes)}"}`), patch({ a: 1 }), patch({ b: 2 })])
+    for (const key of keys) site.batch({ [key]: operation });
+  const readAll = () => keys.map((key) => site.replica.read({ key, needs: null }, site.now).value.length);
+  expect(new Set(readAll())).toEqual(new Set([bytes + '{"note":"","a":1,"b":2}'.length]));
+  const apply = vi.spyOn(KvFolding.prototype, 'apply');
+  onTestFinished(() => apply.mockRestore());
+  readAll();
+  expect(apply).toHaveBeenCalledTimes(0);
 });

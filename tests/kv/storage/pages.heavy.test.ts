@@ -141,7 +141,7 @@ test.each([PUT, { kind: 'increment', by: 1 } as const])(
       machine: kvMachine,
       order: stampOrder('higher'),
       retryWindow: 0,
-      limits: { ...CORE_LIMITS, longBytesMax, foldedKeysMax: 0 },
+      limits: { ...CORE_LIMITS, longBytesMax, foldedBytesMax: 0 },
     };
     const histories = new LongHistories(open({ longBytesMax: 0 }), rules);
     const grown = {

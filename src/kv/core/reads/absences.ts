@@ -15,6 +15,12 @@ interface Absent {
   readonly absence: VersionVector | null;
 }
 
+/** A key that is deleted or has expired. `since` is the time of day from which it is absent. */
+export interface Deletion {
+  readonly basis: VersionVector;
+  readonly since: number;
+}
+
 export const NEVER_WRITTEN: Absent = { absence: null };
 
 /** The result of reading a key. */
@@ -103,13 +109,15 @@ export class Absences<Op, Value> {
     return tombstone === null ? basis : vectorOf([last, ...stampsOf(tombstone)]).join(basis);
   }
 
-  /** The basis of a lookup if its key stays absent until it changes, whatever the time and the claims; else null. */
-  deletionOf(key: string, found: Lookup<Value> | Refused, known?: KeyEntry<Op>): VersionVector | null {
+  /** Null unless the lookup's key stays absent until it changes, whatever the claims, as long as time moves forward. */
+  deletionOf(key: string, found: Lookup<Value> | Refused, known?: KeyEntry<Op>): Deletion | null {
     if (isRefused(found) || !isAbsent(found)) return null;
     const { log } = this.#parts;
     const entry = known ?? log.entryOf(key);
     if (log.readsOthers(key) || log.histories.beyond(key, viewOf(entry), log.seen).length > 0) return null;
-    return log.histories.readEntry(key, entry) === null ? (found.absence ?? new VersionVector()) : null;
+    const value = log.histories.readEntry(key, entry);
+    if (value?.kind === 'unknown' || value?.expires === null) return null;
+    return { basis: found.absence ?? new VersionVector(), since: value?.expires ?? 0 };
   }
 
   /** True if the replica holds the writes of a basis under these stamps. */

@@ -2,6 +2,7 @@ import { compareKeys } from '../../../base/ids.js';
 import { ARCHIVE_KEYS } from '../../../base/limits.js';
 import { countBefore } from '../../../base/maps.js';
 import { VersionVector } from '../model/version-vector.js';
+import type { Deletion } from './absences.js';
 
 /** The most ranges that are remembered. The least recently used one is dropped. */
 const RANGES_MAX = 1_024;
@@ -26,14 +27,14 @@ export interface Skip {
 }
 
 interface RangesParts {
-  /** The basis of a key that stays absent until it changes; null for any other key. */
-  readonly deletionOf: (key: string) => VersionVector | null;
+  /** Null unless the key stays absent from the time of day `asOf` on, until it changes. */
+  readonly deletionOf: (key: string, asOf: number) => Deletion | null;
   /** False if the stamps of a basis may have been renamed or lost since it was recorded. */
   readonly isCurrent: (basis: VersionVector) => boolean;
 }
 
 /**
- * Remembers the ranges in which scans found many deleted keys and no value. Deletes stay in the log for a while, and the
+ * Remembers the ranges in which scans found many deleted or expired keys and no value. Such keys stay in the log for a while, and the
  * consumer of a queue would pass all of them each time it looks for the first job.
  */
 export class DeletedRanges {
@@ -42,6 +43,8 @@ export class DeletedRanges {
   readonly #ranges: DeletedRange[] = [];
   #changedBytes = 0;
   #uses = 0;
+  /** The latest expiry of a key in the ranges. They hold only for scans from that time of day on. */
+  #since = 0;
 
   constructor(parts: RangesParts) {
     this.#parts = parts;
@@ -56,6 +59,19 @@ export class DeletedRanges {
     this.#changedBytes += bytesOf(key);
     if (this.#changedBytes <= CHANGED_BYTES_MAX) return;
     this.#dropLeast(({ changed }) => -changed.size);
+  }
+
+  /** Called before a scan. If the time of day has gone back, an expired value may show again, so the ranges are dropped. */
+  scanning(asOf: number): void {
+    if (asOf >= this.#since) return;
+    this.#ranges.length = 0;
+    this.#changedBytes = 0;
+    this.#since = 0;
+  }
+
+  /** Notes a key that may become part of a range. */
+  passed({ since }: Deletion): void {
+    this.#since = Math.max(this.#since, since);
   }
 
   /** True if a scan that has passed this key may be able to skip. It reads nothing, so a walk may call it. */
@@ -99,9 +115,9 @@ export class DeletedRanges {
     this.#drop(at);
     const ends = [high];
     for (const key of changed) {
-      const deletion = this.#parts.deletionOf(key);
+      const deletion = this.#parts.deletionOf(key, this.#since);
       if (deletion === null) ends.push(key);
-      else basis.merge(deletion);
+      else basis.merge(deletion.basis);
     }
     for (const [i, end] of ends.sort(compareKeys).slice(0, RANGES_MAX).entries())
       this.add(ends[i - 1] ?? low, end, basis);
@@ -157,12 +173,13 @@ export class RunRecorder {
   }
 
   /** `deletion` is as in `deletionOf`. */
-  passed(key: string, deletion: VersionVector | null): void {
+  passed(key: string, deletion: Deletion | null): void {
     this.first ??= key;
     this.#last = key;
     if (deletion === null || this.#from === null) return this.end();
     this.#keys += 1;
-    this.#basis.merge(deletion);
+    this.#basis.merge(deletion.basis);
+    this.#ranges.passed(deletion);
   }
 
   /** Ends the current run at the last key. */

@@ -67,7 +67,7 @@ export class Snapshots<Op, Value> {
   constructor(parts: SnapshotParts<Op, Value>) {
     this.#parts = parts;
     this.#deleted = new DeletedRanges({
-      deletionOf: (key) => parts.absences.deletionOf(key, parts.read(key, parts.seen(), 0)),
+      deletionOf: (key, asOf) => parts.absences.deletionOf(key, parts.read(key, parts.seen(), asOf)),
       isCurrent: (basis) => parts.absences.isHeld(basis),
     });
   }
@@ -166,6 +166,7 @@ export class Snapshots<Op, Value> {
       end !== null && (reverse ? compareKeys(key, end) < 0 : compareKeys(key, end) >= 0);
     const start = after ?? (reverse ? range.before : range.from);
     // The deleted ranges describe the current state, not that of an earlier snapshot.
+    if (request.snapshot === null) this.#deleted.scanning(asOf);
     const runs = request.snapshot === null ? new RunRecorder(this.#deleted, start, limits.absentKeysMax) : null;
     const visit = (key: string, entry?: KeyEntry<Op>): boolean => {
       if (isPast(key) || !addSaved(key) || !page.hasRoom()) return false;

@@ -151,7 +151,8 @@ function membersOf(object: string, wanted?: Pick<ReadonlySet<string>, 'has'>): O
       if (passed !== null)
         members.push({ name: passed.name, head: '', value: object.slice(passed.from, from - 1), after: '' });
       passed = null;
-      const [head, value] = [object.slice(from, valueAt), object.slice(valueAt, valueEnd)];
+      const head = object.slice(from, valueAt);
+      const value = object.slice(valueAt, valueEnd);
       members.push({ name, head, value, after: isLast ? '' : object.slice(valueEnd, next) });
     }
     if (isLast) return { members, tail: object.slice(valueEnd, next) };

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as delay } from 'node:timers/promises';
-import { DatabaseSync } from '@photostructure/sqlite';
 import { BaristaError } from '../src/base/errors.js';
 import { connect } from '../src/client/connect.js';
 import type { SqlDatabase } from '../src/client/sql/sql.js';

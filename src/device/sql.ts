@@ -7,33 +7,27 @@ export type SqlCall = readonly [sql: string, ...parameters: SqlValue[]];
 export const TABLES = ['outbox', 'journal', 'pages', 'blobs'] as const;
 
 /** On Apple's systems a flush reaches the medium only with `fullfsync`. Other systems ignore these two settings. */
-export function settingsOf(schema: string): string {
-  return `
-    PRAGMA fullfsync = ON;
-    PRAGMA checkpoint_fullfsync = ON;
-    PRAGMA ${schema}.auto_vacuum = FULL;
-    PRAGMA ${schema}.journal_mode = WAL;
-    PRAGMA ${schema}.journal_size_limit = 4194304;
-    PRAGMA ${schema}.secure_delete = ON;`;
-}
+export const SETTINGS = `
+  PRAGMA fullfsync = ON;
+  PRAGMA checkpoint_fullfsync = ON;
+  PRAGMA auto_vacuum = FULL;
+  PRAGMA journal_mode = WAL;
+  PRAGMA journal_size_limit = 4194304;
+  PRAGMA secure_delete = ON;`;
 
-export function tablesOf(schema: string): string {
-  return `
-    CREATE TABLE IF NOT EXISTS ${schema}.outbox (number INTEGER PRIMARY KEY AUTOINCREMENT, text TEXT NOT NULL);
-    CREATE TABLE IF NOT EXISTS ${schema}.journal (number INTEGER PRIMARY KEY, text TEXT NOT NULL);
-    CREATE TABLE IF NOT EXISTS ${schema}.pages (id TEXT PRIMARY KEY, text TEXT NOT NULL);
-    CREATE TABLE IF NOT EXISTS ${schema}.blobs (name TEXT PRIMARY KEY, bytes BLOB NOT NULL);`;
-}
+export const CREATE_TABLES = `
+  CREATE TABLE IF NOT EXISTS outbox (number INTEGER PRIMARY KEY AUTOINCREMENT, text TEXT NOT NULL);
+  CREATE TABLE IF NOT EXISTS journal (number INTEGER PRIMARY KEY, text TEXT NOT NULL);
+  CREATE TABLE IF NOT EXISTS pages (id TEXT PRIMARY KEY, text TEXT NOT NULL);
+  CREATE TABLE IF NOT EXISTS blobs (name TEXT PRIMARY KEY, bytes BLOB NOT NULL);`;
 
 /** Begins a transaction that writes. Only a durable one flushes the log when it commits. */
-export function beginOf(schema: string, isDurable: boolean): string {
-  return `PRAGMA ${schema}.synchronous = ${isDurable ? 'FULL' : 'NORMAL'}; BEGIN IMMEDIATE`;
+export function beginOf(isDurable: boolean): string {
+  return `PRAGMA synchronous = ${isDurable ? 'FULL' : 'NORMAL'}; BEGIN IMMEDIATE`;
 }
 
 /** Empties the log, which still has deleted keys. They may be those of a revoked prefix. */
-export function checkpointOf(schema: string): string {
-  return `PRAGMA ${schema}.wal_checkpoint(TRUNCATE)`;
-}
+export const CHECKPOINT = 'PRAGMA wal_checkpoint(TRUNCATE)';
 
 export const APPEND = 'INSERT INTO outbox (text) VALUES (?)';
 export const READ_PAGE = 'SELECT text FROM pages WHERE id = ?';

@@ -65,8 +65,8 @@ test.runIf(process.platform === 'linux')(
 test('the settings apply to the file, and a flush reaches the medium on macOS too', () => {
   const database = openDatabase(join(temporary(), 'device.sqlite'));
   const names = ['fullfsync', 'checkpoint_fullfsync', 'journal_mode', 'auto_vacuum', 'secure_delete'];
-  const values = names.flatMap((name) => Object.values(database.prepare(`pragma device.${name}`).get()));
-  database.exec('detach device');
+  const values = names.flatMap((name) => Object.values(database.prepare(`pragma ${name}`).get()));
+  database.close();
   expect(values).toEqual([1, 1, 'wal', 1, 1]);
 });
 

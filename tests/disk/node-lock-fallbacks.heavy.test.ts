@@ -126,7 +126,10 @@ test('a second process is refused after the first has read its own lock file', a
 
 test.each([
   ['ignored locks', 'ignored locks'],
-  ['neither the addon nor SQLite', without('fs-native-extensions') + without('sqlite')],
+  [
+    'neither the addon nor SQLite',
+    `${without('fs-native-extensions')} process.getBuiltinModule('node:sqlite').DatabaseSync = undefined;`,
+  ],
 ])('with %s, a directory opens only if it is private, and then once', async (_, platform) => {
   const options = { isContainer: false };
   expect((await open(platform, options)).state).toEqual(UNLOCKABLE);

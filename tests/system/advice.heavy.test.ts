@@ -41,13 +41,11 @@ test.each([
     await build({ stdin, external, outfile, bundle: true, platform: 'node', format: 'cjs', logLevel: 'silent' });
     return run(folder, 'main.cjs');
   };
-  expect(await bundledWithout('@photostructure/sqlite', 'fs-native-extensions', 'lmdb')).toContain(
-    'mark barista as external',
-  );
+  expect(await bundledWithout('fs-native-extensions', 'lmdb')).toContain('mark barista as external');
   expect(await bundledWithout('barista')).toBe('opened');
 });
 
-test('a device that was deployed without SQLite opens once that package is deployed too', async () => {
+test('a device opens where only ws and the file lock are deployed', async () => {
   const folder = scratch();
   const installed = join(folder, 'node_modules/barista');
   for (const path of ['package.json', 'dist/src/bin'])
@@ -57,9 +55,7 @@ test('a device that was deployed without SQLite opens once that package is deplo
   const program = `import { openDevice } from 'barista/device';
     const opening = openDevice({ name: 'till', servers: [], dataDir: 'data' });
     console.log(await opening.then((it) => it.close().then(() => 'opened'), ({ advice }) => advice));`;
-  expect(await run(folder, 'main.mjs', program)).toContain('Deploy the package @photostructure/sqlite');
-  deploy('@photostructure');
-  expect(await run(folder, 'main.mjs')).toBe('opened');
+  expect(await run(folder, 'main.mjs', program)).toBe('opened');
 });
 
 test('a durable replica opens and is locked where the errors of Node.js are of another realm, as under Jest', async () => {

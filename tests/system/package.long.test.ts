@@ -51,7 +51,7 @@ describe('the package', () => {
     expect(files.size).toBeGreaterThan(20);
     // Only the backup of an SQL database loads SQLite, which writes the file. The others reach proxies and `wss://` addresses.
     const packages = [...files].filter((file) => !file.startsWith(ROOT) && !file.startsWith('node:'));
-    expect(packages.sort()).toEqual(['@photostructure/sqlite', 'proxy-from-env', 'ws']);
+    expect(packages.sort()).toEqual(['proxy-from-env', 'ws']);
   });
 
   test('works in an empty project, from JavaScript and from strict TypeScript', { timeout: TIMEOUT_MS }, async () => {

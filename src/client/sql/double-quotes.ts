@@ -1,5 +1,5 @@
-import type { DatabaseSyncInstance } from '@photostructure/sqlite';
-import { selectValue } from './select-value.js';
+import type { DatabaseSync } from 'node:sqlite';
+import { selectValue } from '../../disk/node/sqlite.js';
 
 const SCRATCH = '"barista scratch"';
 /** SQLITE_ERROR and SQLITE_CORRUPT. */
@@ -9,7 +9,7 @@ const REJECTED = [1, 11];
  * Gives the double-quoted strings in a schema single quotes. SQLite's default build accepts them, but a trigger or a view
  * with one fails on a connection that does not. The connection must accept them, and must not be defensive.
  */
-export function requoteStrings(db: DatabaseSyncInstance): void {
+export function requoteStrings(db: DatabaseSync): void {
   const before = definitionsOf(db);
   if (![...before.values()].some((sql) => sql.includes('"'))) return;
   // Only SQLite can tell such a string from an identifier. It rewrites all of them when any column is renamed, and with
@@ -28,13 +28,13 @@ export function requoteStrings(db: DatabaseSyncInstance): void {
 }
 
 /** By row of the schema table. */
-function definitionsOf(db: DatabaseSyncInstance): ReadonlyMap<string, string> {
+function definitionsOf(db: DatabaseSync): ReadonlyMap<string, string> {
   const json = selectValue(db, "select json_group_object('' || rowid, sql) from sqlite_schema where sql is not null");
   return new Map(Object.entries(JSON.parse(json as string) as Record<string, string>));
 }
 
 /** Returns false if SQLite rejects the schema. Any other failure, such as a full disk, is thrown. */
-function succeeds(db: DatabaseSyncInstance, sql: string): boolean {
+function succeeds(db: DatabaseSync, sql: string): boolean {
   try {
     db.exec(sql);
     return true;

@@ -9,13 +9,13 @@ import { type Done, succeed } from '../../base/outcome.js';
 import { isFromNonMember } from '../../base/retry/failures.js';
 import { flushFile } from '../../disk/node/flush.js';
 import { flushName } from '../../disk/node/flush-output.js';
+import { openSqlite, selectValue } from '../../disk/node/sqlite.js';
 import type { SqlCopyChunk } from '../../group/host/calls.js';
 import { describePath, finalPathOf, isStream } from '../files/paths.js';
 import { OutputStream, openSpool, readStream, spoolError } from '../files/streams.js';
 import type { Deadline } from '../session/deadline.js';
 import type { Pin, Route } from '../session/route.js';
 import { requoteStrings } from './double-quotes.js';
-import { selectValue } from './select-value.js';
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
 /** The timeout for one chunk of a copy, in milliseconds. */
@@ -133,12 +133,11 @@ export async function readDatabaseChunks(source: string, take: (piece: Uint8Arra
         Promise.reject(spoolError(thrown)),
       );
     }
-    const { DatabaseSync } = await import('@photostructure/sqlite');
     try {
       // SQLite would read an empty file as a database without tables, but a failed backup may have left it.
       const { size } = await stat(local);
       if (size === 0) throw new Error('it is empty');
-      const db = new DatabaseSync(local, { readOnly: true, enableDoubleQuotedStringLiterals: true });
+      const db = openSqlite(local, { readOnly: true, enableDoubleQuotedStringLiterals: true });
       try {
         const encoding = selectValue(db, 'select encoding from pragma_encoding') as string;
         if (encoding !== 'UTF-8') throw otherEncoding(path, encoding);
@@ -151,7 +150,7 @@ export async function readDatabaseChunks(source: string, take: (piece: Uint8Arra
       } finally {
         db.close();
       }
-      const copy = new DatabaseSync(whole, { defensive: false, enableDoubleQuotedStringLiterals: true });
+      const copy = openSqlite(whole, { defensive: false, enableDoubleQuotedStringLiterals: true });
       try {
         requoteStrings(copy);
       } finally {

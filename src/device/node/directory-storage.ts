@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import { setImmediate as yieldTurn } from 'node:timers/promises';
-import { DatabaseSync } from '@photostructure/sqlite';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { type DirectoryLock, lockDirectory } from '../../disk/node/directory-lock.js';
 import { fileFailure } from '../../disk/node/file-failure.js';
@@ -10,9 +10,6 @@ import type { BlobStorage, DeviceStorage, StorageCommit, StoredRecords } from '.
 import * as sql from '../sql.js';
 
 const FILE = 'device.sqlite';
-
-type Database = InstanceType<typeof DatabaseSync>;
-type Statement = ReturnType<Database['prepare']>;
 
 interface Append {
   readonly record: string;
@@ -26,16 +23,10 @@ export function directoryOf(dataDir: string, name: string, user: string): string
   return resolve(dataDir, `${`${name}-${user}`.replace(/[^A-Za-z0-9-]/g, '_').slice(0, 48)}-${hash}`);
 }
 
-/**
- * Opens the file as `device`, attached to an empty in-memory database. A connection lasts until its statements are
- * garbage-collected, but `DETACH` closes the file immediately. Windows cannot delete it before that.
- */
-export function openDatabase(file: string): Database {
-  const database = new DatabaseSync(':memory:');
+export function openDatabase(file: string): DatabaseSync {
+  const database = new DatabaseSync(file);
   try {
-    database.exec(
-      `ATTACH '${file.replaceAll("'", "''")}' AS device; ${sql.settingsOf('device')} ${sql.tablesOf('device')}`,
-    );
+    database.exec(sql.SETTINGS + sql.CREATE_TABLES);
     return database;
   } catch (thrown) {
     database.close();
@@ -47,8 +38,8 @@ export function openDatabase(file: string): Database {
 export class DirectoryStorage implements DeviceStorage {
   readonly #directory: string;
   readonly #lock: DirectoryLock;
-  readonly #database: Database;
-  readonly #statements = new Map<string, Statement>();
+  readonly #database: DatabaseSync;
+  readonly #statements = new Map<string, StatementSync>();
   /** The appends of this turn, which share one flush. */
   #appends: Append[] = [];
   #journalBefore = 0;
@@ -112,7 +103,7 @@ export class DirectoryStorage implements DeviceStorage {
     });
     if (isCommitted && journalBefore > this.#journalBefore) {
       this.#journalBefore = journalBefore;
-      this.#tryExec(sql.checkpointOf('device'));
+      this.#tryExec(sql.CHECKPOINT);
     }
     return isCommitted;
   }
@@ -130,7 +121,6 @@ export class DirectoryStorage implements DeviceStorage {
     if (this.#isClosed) return;
     this.#flushAppends();
     this.#isClosed = true;
-    this.#tryExec('DETACH device');
     this.#database.close();
     this.#lock.release();
   }
@@ -158,7 +148,7 @@ export class DirectoryStorage implements DeviceStorage {
 
   #transaction<T>(isDurable: boolean, run: () => T): T {
     return this.#guarded(() => {
-      this.#database.exec(sql.beginOf('device', isDurable));
+      this.#database.exec(sql.beginOf(isDurable));
       try {
         const result = run();
         this.#database.exec('COMMIT');
@@ -178,15 +168,15 @@ export class DirectoryStorage implements DeviceStorage {
     }
   }
 
-  #run([source, ...parameters]: sql.SqlCall): ReturnType<Statement['run']> {
+  #run([source, ...parameters]: sql.SqlCall): ReturnType<StatementSync['run']> {
     return this.#prepared(source).run(...parameters);
   }
 
-  #all([source, ...parameters]: sql.SqlCall): ReturnType<Statement['all']> {
+  #all([source, ...parameters]: sql.SqlCall): ReturnType<StatementSync['all']> {
     return this.#prepared(source).all(...parameters);
   }
 
-  #prepared(source: string): Statement {
+  #prepared(source: string): StatementSync {
     const statement = this.#statements.get(source) ?? this.#database.prepare(source);
     this.#statements.set(source, statement);
     return statement;

@@ -12,11 +12,13 @@ export * from '../exports.js';
 const NODE: Omit<Platform, 'dial'> = {
   openStorage: async (name, user, { dataDir }) => {
     if (typeof dataDir === 'string' && dataDir !== '') {
-      // A framework also evaluates a page's imports on its server, which may be deployed without native addons.
+      // A framework also evaluates a page's imports on its server, which need not load SQLite.
       const { DirectoryStorage, directoryOf } = await import('./directory-storage.js').catch((cause: unknown) => {
-        const advice =
-          'If you bundle the program, mark barista as external. Deploy the package @photostructure/sqlite with its directory prebuilds.';
-        throw new BaristaError('ERR_STORAGE', `cannot load SQLite for dataDir: ${messageOf(cause)}`, { cause, advice });
+        const advice = 'If you bundle the program, mark barista as external.';
+        throw new BaristaError('ERR_STORAGE', `cannot load the storage for dataDir: ${messageOf(cause)}`, {
+          cause,
+          advice,
+        });
       });
       return new DirectoryStorage(directoryOf(dataDir, name, user));
     }

@@ -1,5 +1,5 @@
 import { BaristaError } from '../exports.js';
-import { beginOf, checkpointOf, isUnreadable, type SqlCall, type SqlValue } from '../sql.js';
+import { beginOf, CHECKPOINT, isUnreadable, type SqlCall, type SqlValue } from '../sql.js';
 
 /** The part of expo-sqlite's `SQLiteDatabase` that a storage uses. All calls must run on one connection. */
 export interface SqliteDatabase {
@@ -58,7 +58,7 @@ export class Connection {
 
   /** If the application has left a transaction open, this fails, and leaves that transaction alone. */
   async transaction<T>(isDurable: boolean, run: () => Promise<T>): Promise<T> {
-    await this.exec(beginOf('main', isDurable));
+    await this.exec(beginOf(isDurable));
     try {
       const result = await run();
       await this.exec('COMMIT');
@@ -72,7 +72,7 @@ export class Connection {
 
   /** On a full disk the log stays, and is still valid. */
   checkpoint(): Promise<void> {
-    return this.exec(checkpointOf('main')).catch(() => undefined);
+    return this.exec(CHECKPOINT).catch(() => undefined);
   }
 
   #failure(cause: unknown): BaristaError {

@@ -178,8 +178,8 @@ export class SqliteStorage implements DeviceStorage {
       const message = `${connection.name} has other tables, such as ${JSON.stringify(tables[0].name)}`;
       throw new BaristaError('ERR_OPTION', message, { advice: 'Open a separate database for the device.' });
     }
-    await connection.exec(sql.settingsOf('main'));
-    const create = `${sql.tablesOf('main')} CREATE TABLE IF NOT EXISTS ${OWNER} (name TEXT NOT NULL, user TEXT NOT NULL)`;
+    await connection.exec(sql.SETTINGS);
+    const create = `${sql.CREATE_TABLES} CREATE TABLE IF NOT EXISTS ${OWNER} (name TEXT NOT NULL, user TEXT NOT NULL)`;
     if (isNew) await connection.transaction(true, () => connection.exec(create));
     this.#isPrepared = true;
   }

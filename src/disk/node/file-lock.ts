@@ -2,7 +2,7 @@ import { closeSync, constants, openSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { constants as system } from 'node:os';
 import { dirname, join } from 'node:path';
-import type { DatabaseSync } from '@photostructure/sqlite';
+import type { DatabaseSync } from 'node:sqlite';
 import { messageOf } from '../../base/errors.js';
 import { codeOf } from './file-failure.js';
 
@@ -106,7 +106,7 @@ function lockNatively(locks: NativeLocks, path: string): LockAttempt {
 }
 
 /** The connections that hold a lock. The garbage collector would close them. */
-const holders = new Set<InstanceType<typeof DatabaseSync>>();
+const holders = new Set<DatabaseSync>();
 
 /** Holds a transaction open, which writes nothing. SQLite locks a range of the file, so the addon's lock conflicts with it. */
 function lockWithSqlite(path: string): LockAttempt {
@@ -116,9 +116,9 @@ function lockWithSqlite(path: string): LockAttempt {
   } catch (thrown) {
     if (codeOf(thrown) !== 'EEXIST') throw thrown;
   }
-  let database: InstanceType<typeof DatabaseSync> | undefined;
+  let database: DatabaseSync | undefined;
   try {
-    const sqlite = require('@photostructure/sqlite') as { readonly DatabaseSync: typeof DatabaseSync };
+    const sqlite = require('node:sqlite') as { readonly DatabaseSync: typeof DatabaseSync };
     database = new sqlite.DatabaseSync(path);
     database.exec('pragma journal_mode = memory; begin exclusive');
   } catch (thrown) {

@@ -10,7 +10,7 @@ import { type Bundle, readSection } from '../../client/bundle/bundle.js';
 import { type BundleReadOptions, type CheckedBundle, readBundleIn } from '../../client/bundle/file.js';
 import type { Section } from '../../client/bundle/section-index.js';
 import { describePath } from '../../client/files/paths.js';
-import { selectValue } from '../../client/sql/select-value.js';
+import { openSqlite, selectValue } from '../../disk/node/sqlite.js';
 import type { SignerName } from '../../net/tls/signer.js';
 import { type AttachmentContents, readAttachments } from './attachments.js';
 import { hasPrimaryRecord } from './primary-record.js';
@@ -144,14 +144,13 @@ export async function extractSection(bundle: Bundle, section: Section, path: str
 
 /** Returns the first problem that SQLite's integrity check finds; null if there is none. */
 export async function checkDatabase(bundle: Bundle, section: Section): Promise<string | null> {
-  const { DatabaseSync } = await import('@photostructure/sqlite');
   const folder = await mkdtemp(join(tmpdir(), 'barista-verify-')).catch((thrown: unknown) => {
     throw fileError('ERR_STORAGE', thrown, 'create a directory in', tmpdir());
   });
   try {
     const path = join(folder, 'data.db');
     await extractSection(bundle, section, path);
-    const db = new DatabaseSync(path);
+    const db = openSqlite(path);
     try {
       // Rows that violate a CHECK constraint are the application's data, not damage.
       db.exec('pragma ignore_check_constraints = on');

@@ -1,7 +1,7 @@
 import { cpSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as pause } from 'node:timers/promises';
-import { DatabaseSync } from '@photostructure/sqlite';
 import { expect, test } from 'vitest';
 import { changeSilently, PATIENT, photos, Shop, SLOW, SOON } from './shop.js';
 

@@ -1,7 +1,7 @@
 import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DatabaseSync } from '@photostructure/sqlite';
+import { DatabaseSync } from 'node:sqlite';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/library.js';
 import { openReplica } from '../../../src/server/library.js';
@@ -29,12 +29,6 @@ afterAll(async () => {
 const refusal = (call) => call.then(() => expect.fail('it was not refused')).catch((error) => error);
 
 test('SQL that SQLite would truncate is refused', async () => {
-  for (const params of [['a\0b'], { name: 'a\0b' }]) {
-    const error = await refusal(db.run('insert into item(name) values (:name)', params));
-    expect(error.message).toBe(
-      'a parameter contains the character U+0000, at which SQLite would truncate it: store it as a BLOB',
-    );
-  }
   const cut = 'insert into item(name) values (1)\0, (2)';
   for (const call of [db.run(cut), db.exec(cut), db.all(`select 1\0 from nowhere`)]) {
     expect((await refusal(call)).message).toBe('the SQL contains the character U+0000');
@@ -42,8 +36,19 @@ test('SQL that SQLite would truncate is refused', async () => {
   expect(await db.all('select * from item')).toEqual([]);
 });
 
-test('text that SQL builds with U+0000 is returned whole', async () => {
+test('text with U+0000 is returned whole, from a parameter too', async () => {
+  expect(await db.all('select ? as text', ['a\0b'])).toEqual([{ text: 'a\0b' }]);
+  expect(await db.all('select :text as text', { text: 'a\0b' })).toEqual([{ text: 'a\0b' }]);
   expect(await db.all("select 'a' || char(0) || 'b' as text")).toEqual([{ text: 'a\0b' }]);
+});
+
+test('a whole number binds as an integer, up to 32 bits', async () => {
+  expect(await db.get('select cast(? as text) as text, ? / 1000 as part', [5, 1_500])).toEqual({ text: '5', part: 1 });
+  const named = { small: -(2 ** 31), large: 2 ** 31 };
+  expect(await db.get('select typeof(:small) as small, typeof(:large) as large', named)).toEqual({
+    small: 'integer',
+    large: 'real',
+  });
 });
 
 onlyLong('a program may make any number of calls at once, which count in their order', async () => {

@@ -1,6 +1,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { BaristaError } from '../../../src/base/errors.js';
 import { fail, succeed } from '../../../src/base/outcome.js';
@@ -115,17 +116,14 @@ test('a write through one database handle is required by reads through another',
 });
 
 test('a restore names the folder that has no room for it', async () => {
-  const sqlite = await import('@photostructure/sqlite');
-  class DatabaseSync extends sqlite.DatabaseSync {
-    exec(text) {
-      if (text.startsWith('vacuum')) throw Object.assign(new Error('database or disk is full'), { errcode: 13 });
-      return super.exec(text);
-    }
-  }
-  vi.doMock('@photostructure/sqlite', () => ({ DatabaseSync }));
-  onTestFinished(() => vi.doUnmock('@photostructure/sqlite'));
+  const { exec } = DatabaseSync.prototype;
+  const full = vi.spyOn(DatabaseSync.prototype, 'exec').mockImplementation(function (text) {
+    if (text.startsWith('vacuum')) throw Object.assign(new Error('database or disk is full'), { errcode: 13 });
+    return exec.call(this, text);
+  });
+  onTestFinished(() => full.mockRestore());
   const path = join(folder, 'large.db');
-  const source = new sqlite.DatabaseSync(path);
+  const source = new DatabaseSync(path);
   source.exec('create table orders (what)');
   source.close();
   onTestFinished(() => rmSync(path));

@@ -1,4 +1,4 @@
-import { DatabaseSync } from '@photostructure/sqlite';
+import { DatabaseSync } from 'node:sqlite';
 import { splitSql } from '../../../src/group/machine/split-sql.js';
 
 /** The outcome of a call that a group refuses by design, though SQLite would execute it. */

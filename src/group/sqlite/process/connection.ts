@@ -1,4 +1,5 @@
-import { DatabaseSync, type DatabaseSyncInstance, type StatementSyncInstance } from '@photostructure/sqlite';
+import type { DatabaseSync, SQLInputValue, StatementSync } from 'node:sqlite';
+import { openSqlite } from '../../../disk/node/sqlite.js';
 import { firstWordOf, statementsOf } from '../../machine/split-sql.js';
 import {
   decodeParameters,
@@ -12,6 +13,7 @@ import {
   type SqlValue,
   UNENDED,
 } from '../../machine/sql-values.js';
+import { HAS_SURPLUS, UNLISTED } from './build-features.js';
 import { Counters, unshifted } from './counters.js';
 import type { ConnectionOptions, Statement } from './messages.js';
 import { substituteFor } from './pragmas.js';
@@ -26,8 +28,6 @@ const ANSWER_BYTES_MAX = 15 * 1024 * 1024;
 const CHUNK_BYTES = 512 * 1024;
 /** The pages that a writer keeps in memory: 16 MiB. A transaction that changes more writes some of them several times. */
 const CACHED_PAGES = 4096;
-/** The number of closed connections after which garbage is collected. Their statements hold files open until then. */
-const COLLECT_AFTER = 32;
 
 const TOO_LONG = `the result, or one of its rows, exceeds ${ANSWER_BYTES_MAX} bytes: select fewer columns or rows at a time`;
 const CHANGES = /changes/i;
@@ -35,28 +35,28 @@ const CHANGES = /changes/i;
 const DOUBLE_QUOTED = /no such column: (".*") - should this be a string literal/s;
 const NAMED_MAX = 5;
 
-/** Terminates a string in SQLite's C interface, which would drop the rest of a value or statement. */
+/** Terminates a string in SQLite's C interface, which would drop the rest of a statement. */
 const NUL = '\0';
-
-let closedCount = 0;
 
 /** Receives each chunk of a result except the last. */
 export type OnChunk = (chunk: Uint8Array) => void;
 
 type Row = readonly SqlValue[];
+/** The named parameters, if there are any, and then the others. */
+type Values = readonly unknown[];
 
 /** A connection to a database, for the statements of clients. `SharedConnection` passes it from one call to the next. */
 export class Connection {
-  readonly #db: DatabaseSyncInstance;
+  readonly #db: DatabaseSync;
   readonly #guard: StatementGuard;
   readonly #statements: StatementCache;
   readonly #counters: Counters;
-  readonly #version: StatementSyncInstance;
+  readonly #version: StatementSync;
   /** The committed schema as it was at the last `refresh`. */
   #schema = { version: Number.NaN, words: '' };
 
   constructor(path: string, { foreignKeys, looseQuotes }: ConnectionOptions, isReader: boolean) {
-    this.#db = new DatabaseSync(path, {
+    this.#db = openSqlite(path, {
       readOnly: isReader,
       // Dumps of virtual tables write to the schema.
       defensive: false,
@@ -69,7 +69,7 @@ export class Connection {
       this.#db.exec(`pragma writable_schema = on; pragma wal_autocheckpoint = 0; pragma synchronous = off;
         pragma cache_size = ${CACHED_PAGES}; pragma writable_schema = reset`);
     }
-    this.#guard = new StatementGuard(foreignKeys, isReader);
+    this.#guard = new StatementGuard(foreignKeys, isReader, UNLISTED);
     this.#db.setAuthorizer(this.#guard.authorize);
     this.#statements = new StatementCache(this.#db);
     this.#counters = new Counters(this.#db);
@@ -154,11 +154,7 @@ export class Connection {
   }
 
   close(): void {
-    this.#statements.clear();
-    // SQLite keeps a connection until its statements are finalized, which only the garbage collector does.
-    this.tryOwn('pragma temp_store = memory; pragma shrink_memory');
     this.#db.close();
-    if (++closedCount % COLLECT_AFTER === 0) globalThis.gc?.();
   }
 
   /** Executes a statement that no client has sent. */
@@ -219,33 +215,34 @@ export class Connection {
   #runOne({ text, parameters }: Statement, onChunk?: OnChunk): Uint8Array | SqlFailure {
     try {
       const { list, named } = decodeParameters(parameters);
-      for (const value of list) refuseNul(value);
-      for (const name in named) refuseNul(named[name]);
-      const values: readonly unknown[] = named === null ? list : [named, ...list];
-      const slots = named === null ? `${list.length}` : `${list.length}${JSON.stringify(Object.keys(named))}`;
-      const prepared = this.#prepare(text, slots);
+      const bound = list.map(bindable);
+      const values: Values =
+        named === null
+          ? bound
+          : [Object.fromEntries(Object.entries(named).map(([name, it]) => [name, bindable(it)])), ...bound];
+      const prepared = this.#prepare(text);
       if (prepared.hasRows && !prepared.isReturning) return this.#rowsOf(prepared, values, onChunk);
       if (prepared.hasRows) return this.#runReturning(prepared, values, onChunk);
-      const counts = prepared.statement.run(...values);
+      const counts = prepared.statement.run(...(values as SQLInputValue[])) as SqlCounts;
       return encodeAnswer([], [], () => (prepared.hasCounts ? counts : NO_COUNTS), ANSWER_BYTES_MAX) as Uint8Array;
     } catch (thrown) {
       return this.#failureOf(thrown);
     }
   }
 
-  #prepare(text: string, slots: string): Prepared {
+  #prepare(text: string): Prepared {
     const guard = this.#guard;
     guard.takeRefusal();
     guard.ignored = null;
     // Settings such as `count_changes` alter the columns of statements.
     if (guard.settings.size > 0) this.#statements.clear();
-    const prepared = this.#statements.prepare(this.#counters.shift(text), slots);
+    const prepared = this.#statements.prepare(this.#counters.shift(text));
     const substitute = guard.ignored === null || firstWordOf(text) !== 'PRAGMA' ? null : substituteFor(guard.ignored);
-    return substitute === null ? prepared : this.#statements.prepare(substitute, slots);
+    return substitute === null ? prepared : this.#statements.prepare(substitute);
   }
 
-  #rowsOf({ statement, isReturning }: Prepared, values: readonly unknown[], onChunk?: OnChunk): Uint8Array {
-    const iterator = statement.iterate(...values) as IterableIterator<Row>;
+  #rowsOf({ statement, isReturning }: Prepared, values: Values, onChunk?: OnChunk): Uint8Array {
+    const iterator = statement.iterate(...(values as SQLInputValue[])) as unknown as IterableIterator<Row>;
     try {
       const rows = primed(iterator);
       // The schema may have changed since the statement was prepared. SQLite has noticed by the first row.
@@ -265,7 +262,7 @@ export class Connection {
   }
 
   /** Executes a change that returns rows. If they turn out to be too many, nothing is changed. */
-  #runReturning(prepared: Prepared, values: readonly unknown[], onChunk?: OnChunk): Uint8Array {
+  #runReturning(prepared: Prepared, values: Values, onChunk?: OnChunk): Uint8Array {
     const isWithin = this.isTransaction;
     const { total } = this.#counters.read();
     this.own('savepoint answer');
@@ -277,7 +274,10 @@ export class Connection {
       if (isWithin && !this.isTransaction) throw thrown;
       this.own(this.isTransaction ? 'rollback to answer' : 'savepoint answer');
       this.#counters.discountSince(total);
-      const coded = (thrown as Error).message === TOO_LONG ? null : errorOf(() => prepared.statement.run(...values));
+      const coded =
+        (thrown as Error).message === TOO_LONG
+          ? null
+          : errorOf(() => prepared.statement.run(...(values as SQLInputValue[])));
       // The second execution supplies the result code, and the rows that `or fail` keeps.
       if (this.isTransaction) this.own(coded === null ? 'rollback to answer; release answer' : 'release answer');
       throw coded ?? thrown;
@@ -307,7 +307,8 @@ export class Connection {
     const isWithin = this.isTransaction;
     const plan = this.isTouched ? null : planScript(text, isWithin, () => this.#currentSchemaWords());
     if (plan === null) return false;
-    const { hasTransaction, needsAuthorizer } = plan;
+    const { hasTransaction } = plan;
+    const needsAuthorizer = plan.needsAuthorizer || HAS_SURPLUS;
     const { total } = this.#counters.read();
     // The savepoint is separate from the text, which would be copied to join them.
     if (!hasTransaction) this.own('savepoint script');
@@ -382,9 +383,9 @@ function errorOf(work: () => unknown): unknown {
   }
 }
 
-function refuseNul(value: SqlValue | undefined): void {
-  if (typeof value !== 'string' || !value.includes(NUL)) return;
-  throw new Error('a parameter contains the character U+0000, at which SQLite would truncate it: store it as a BLOB');
+/** Node.js binds every number as REAL, so that a TEXT column would store 5 as `5.0`. A larger number stays REAL. */
+function bindable(value: SqlValue): SqlValue {
+  return typeof value === 'number' && (value | 0) === value ? BigInt(value) : value;
 }
 
 /** Fetches the first row eagerly, and returns an iterator over all rows. */

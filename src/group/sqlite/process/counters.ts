@@ -1,4 +1,4 @@
-import type { DatabaseSyncInstance, StatementSyncInstance } from '@photostructure/sqlite';
+import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { firstWordOf, QUOTED } from '../../machine/split-sql.js';
 import type { SqlCounts } from '../../machine/sql-values.js';
 
@@ -11,9 +11,11 @@ const CALL_OR_QUOTED = new RegExp(
 const SHIFTED = /\((["`[]?total_changes.*?) - \d+ \/\* of other calls \*\/\)/gis;
 const TABLE_AS = /\bcreate\s+(?:temp\w*\s+)?table\s[^(]*\bas\b/i;
 
+type Counts = SqlCounts & { readonly lastInsertRowid: bigint; readonly total: bigint };
+
 interface Reset {
-  readonly insert: StatementSyncInstance;
-  readonly remove: StatementSyncInstance;
+  readonly insert: StatementSync;
+  readonly remove: StatementSync;
 }
 
 /**
@@ -21,13 +23,13 @@ interface Reset {
  * statement that resets them, and a new connection costs as much as 50 inserts. The caller disables the authorizer.
  */
 export class Counters {
-  readonly #db: DatabaseSyncInstance;
-  #read: StatementSyncInstance | null = null;
+  readonly #db: DatabaseSync;
+  #read: StatementSync | null = null;
   #reset: Reset | null = null;
   /** The part of SQLite's `total_changes()` that the current call must not see. */
   #base = 0n;
 
-  constructor(db: DatabaseSyncInstance) {
+  constructor(db: DatabaseSync) {
     this.#db = db;
   }
 
@@ -35,12 +37,12 @@ export class Counters {
     return this.#base > 0n;
   }
 
-  read(): SqlCounts & { readonly lastInsertRowid: bigint; readonly total: bigint } {
+  read(): Counts {
     this.#read ??= this.#db.prepare(
       'select changes() as changes, last_insert_rowid() as lastInsertRowid, total_changes() as total',
     );
     this.#read.setReadBigInts(true);
-    return this.#read.get();
+    return this.#read.get() as unknown as Counts;
   }
 
   /** Sets `last_insert_rowid()`, by a row that exists for a moment in the schema table of `temp`. No statement can see it. */

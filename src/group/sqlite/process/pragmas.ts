@@ -10,7 +10,7 @@
  */
 export type PragmaKind = 'query' | 'write' | 'setting' | 'tuning' | 'ignored' | 'forbidden';
 
-const words = (text: string): ReadonlySet<string> => new Set(text.trim().split(/\s+/));
+export const words = (text: string): ReadonlySet<string> => new Set(text.trim().split(/\s+/));
 
 /** Pragmas that only read, also with an argument. */
 const QUERIES = words(`collation_list compile_options data_version foreign_key_check foreign_key_list freelist_count

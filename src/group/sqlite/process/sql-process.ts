@@ -1,7 +1,5 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { Worker } from 'node:worker_threads';
 import { writeReport } from '../../../disk/node/report-pipe.js';
 import { executeCommands, openedReport } from './commands.js';
@@ -28,13 +26,6 @@ const WATCH = `const { workerData } = require('node:worker_threads');
 setInterval(() => process.ppid === workerData || process.kill(process.pid, 'SIGKILL'), 1000);`;
 // Without options and variables, the thread does not run the preloaded modules a second time.
 new Worker(WATCH, { eval: true, workerData: process.ppid, execArgv: [], env: {} }).unref();
-
-// Closed connections need garbage collection. As an option of the process, the flag would make V8 reject the cached
-// code of Node's own modules, and the start would take a third longer.
-globalThis.gc ??= ((): void => {
-  setFlagsFromString('--expose-gc');
-  runInNewContext('gc()');
-}) as NodeJS.GCFunction;
 
 process.on('uncaughtException', (thrown) => {
   // The member logs the disk failure.

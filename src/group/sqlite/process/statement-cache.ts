@@ -1,4 +1,4 @@
-import type { DatabaseSyncInstance, StatementSyncInstance } from '@photostructure/sqlite';
+import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { firstWordOf, statementsOf } from '../../machine/split-sql.js';
 
 /** The number of prepared statements that are cached, and the length up to which they are. */
@@ -12,7 +12,7 @@ const CACHED = new Set([...CHANGING, 'SELECT', 'VALUES']);
 const RETURNING = /\breturning\b/i;
 
 export interface Prepared {
-  readonly statement: StatementSyncInstance;
+  readonly statement: StatementSync;
   readonly hasCounts: boolean;
   readonly hasRows: boolean;
   readonly isReturning: boolean;
@@ -20,20 +20,15 @@ export interface Prepared {
 
 /** The prepared statements of one connection. */
 export class StatementCache {
-  readonly #db: DatabaseSyncInstance;
+  readonly #db: DatabaseSync;
   readonly #statements = new Map<string, Prepared>();
 
-  constructor(db: DatabaseSyncInstance) {
+  constructor(db: DatabaseSync) {
     this.#db = db;
   }
 
-  /**
-   * `slots` identifies the parameters that the caller binds. The binding's `iterate()` keeps earlier values, so a statement
-   * is reused only by a call that overwrites all of them.
-   */
-  prepare(text: string, slots: string): Prepared {
-    const key = `${slots}\0${text}`;
-    const known = this.#statements.get(key);
+  prepare(text: string): Prepared {
+    const known = this.#statements.get(text);
     if (known !== undefined) return known;
     const [first, second] = statementsOf(text);
     if (first === undefined) throw new Error('the SQL contains no statement');
@@ -45,8 +40,8 @@ export class StatementCache {
     const hasCounts = CHANGING.has(word);
     const hasRows = statement.columns().length > 0;
     const prepared = { statement, hasCounts, hasRows, isReturning: hasCounts && RETURNING.test(text) };
-    if (key.length <= LENGTH_MAX && CACHED.has(word)) {
-      this.#statements.set(key, prepared);
+    if (text.length <= LENGTH_MAX && CACHED.has(word)) {
+      this.#statements.set(text, prepared);
       const [oldest] = this.#statements.keys();
       if (this.#statements.size > STATEMENTS_MAX && oldest !== undefined) this.#statements.delete(oldest);
     }

@@ -1,5 +1,6 @@
-import { constants } from '@photostructure/sqlite';
+import { constants } from 'node:sqlite';
 import { logicError, type SqlFailure } from '../../machine/sql-values.js';
+import type { Unlisted } from './build-features.js';
 import { isDefault, isOn, pragmaKindOf } from './pragmas.js';
 import { READ_ONLY } from './sqlite-failure.js';
 
@@ -14,6 +15,7 @@ import { READ_ONLY } from './sqlite-failure.js';
 export type Scope = 'own' | 'call' | 'pragmas' | 'transaction';
 
 const { SQLITE_OK, SQLITE_DENY, SQLITE_IGNORE } = constants;
+const ROW_ACTIONS = [constants.SQLITE_READ, constants.SQLITE_INSERT, constants.SQLITE_UPDATE, constants.SQLITE_DELETE];
 const NO_FILES = 'a statement cannot open other files';
 const NO_PATHS = 'a statement cannot read or set paths of the server';
 
@@ -36,9 +38,11 @@ export class StatementGuard {
   /** True while SQLite's own `total_changes()` includes rows of other calls. */
   isTotalShifted = false;
   readonly #isReader: boolean;
+  readonly #unlisted: Unlisted;
   #refusal: SqlFailure | null = null;
 
-  constructor(foreignKeys: boolean, isReader: boolean) {
+  constructor(foreignKeys: boolean, isReader: boolean, unlisted: Unlisted) {
+    this.#unlisted = unlisted;
     this.foreignKeys = foreignKeys;
     this.#isReader = isReader;
   }
@@ -59,6 +63,9 @@ export class StatementGuard {
     source: string | null,
   ): number => {
     if (this.scope === 'own') return SQLITE_OK;
+    const table = action === constants.SQLITE_CREATE_VTABLE ? second : ROW_ACTIONS.includes(action) ? first : null;
+    if (table !== null && this.#unlisted.modules.has(table.toLowerCase()))
+      return this.#deny(`${table} is not available`);
     switch (action) {
       case constants.SQLITE_INSERT:
       case constants.SQLITE_UPDATE:
@@ -88,8 +95,8 @@ export class StatementGuard {
 
   #function(name: string, source: string | null): number {
     if (name === 'load_extension') return this.#deny(NO_FILES);
-    // The function registers a tokenizer in the connection, by its address in memory.
-    if (name === 'fts3_tokenizer') return this.#deny(`${name}() is not available`);
+    // Such as fts3_tokenizer, which registers a tokenizer by its address in memory.
+    if (this.#unlisted.functions.has(name)) return this.#deny(`${name}() is not available`);
     if (name !== 'total_changes' || source === null || !this.isTotalShifted) return SQLITE_OK;
     return this.#deny(`${source} calls total_changes(), which works only after its definition is committed`);
   }

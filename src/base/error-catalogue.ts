@@ -181,6 +181,10 @@ export const CATALOGUE = {
     when: 'A replica is catching up: its first sync is unfinished, or it is installing a snapshot.',
     advice: 'It catches up automatically while it is linked with its peers. Meanwhile, use another replica.',
   },
+  ERR_PARTIAL: {
+    when: 'All keys of a range were requested from a replica whose first sync is unfinished.',
+    advice: 'Use another replica, or restore its link. To read only what has arrived, add --partial.',
+  },
   ERR_NOT_LINKED: {
     when: 'The two replicas are not linked.',
     advice: 'Link the two replicas first.',

@@ -4,7 +4,14 @@ import { type ReplicaId, replicaIdOf } from '../base/ids.js';
 import { fail, type Outcome, promised, succeed } from '../base/outcome.js';
 import { Backoff } from '../base/retry/backoff.js';
 import { classifyFailure } from '../base/retry/failures.js';
-import { expiredError, lastErrorOf, Routing, type RoutingTime, waitMsFor } from '../base/retry/routing.js';
+import {
+  expiredError,
+  isWholeAndWorking,
+  lastErrorOf,
+  Routing,
+  type RoutingTime,
+  waitMsFor,
+} from '../base/retry/routing.js';
 import type { Status } from '../kv/core/messages/admin.js';
 import type { ClusterTerms } from '../kv/core/messages/messages.js';
 import type { HoldsReply } from '../kv/core/messages/read.js';
@@ -20,6 +27,7 @@ import { type Deadline, startStopwatch } from './session/deadline.js';
 import { CALLS_MAX, WATCHES_MAX } from './session/limits.js';
 import type { Ask, AskOptions, Route } from './session/route.js';
 import { tooManyCalls } from './session/too-many-calls.js';
+import { hasNotice } from './status-notices.js';
 
 interface PoolOptions {
   readonly addresses: readonly Address[];
@@ -89,7 +97,7 @@ export class EndpointPool implements Route {
     return this.endpoints.every((endpoint) => least <= endpoint.acceptTime);
   }
 
-  /** Resolves when any replica has responded. At the deadline it rejects with the cause. */
+  /** Resolves when a whole replica has responded, or a partial one and all others have been tried. At the deadline it rejects with the cause. */
   async open(deadline: Deadline): Promise<void> {
     if (!this.#isMeasuring) for (const endpoint of this.endpoints) void endpoint.measure();
     this.#isMeasuring = true;
@@ -99,6 +107,15 @@ export class EndpointPool implements Route {
       if (refusal != null && this.endpoints.every(({ lastError }) => lastError?.code === 'ERR_DENIED')) throw refusal;
       await this.#awaitOneOf(this.endpoints, 'connect', deadline);
     }
+
+    const isUntried = ({ id, lastError }: Endpoint): boolean => id === null && lastError === null;
+    const awaitsWhole = (): boolean =>
+      this.#hasPartial && !this.endpoints.some(isWholeAndWorking) && this.endpoints.some(isUntried);
+    while (awaitsWhole() && deadline.leftMs > 1) await this.#sleep('connect', deadline, deadline.leftMs - 1);
+  }
+
+  get #hasPartial(): boolean {
+    return this.endpoints.some(({ isPartial }) => isPartial);
   }
 
   /** Resolves when every replica has responded or failed permanently. */
@@ -125,7 +142,9 @@ export class EndpointPool implements Route {
     const time = new LiveTime(deadline);
     const isAllowed = firstReplica && (({ connection }: Endpoint): boolean => firstReplica.allows(connection));
     const retryWindowMs = options.isWrite === true ? this.#retryWindowMs : undefined;
-    const routing = new Routing(this.endpoints, options, retryWindowMs, isAllowed);
+    // A partial replica may have accepted the session's writes during an outage, and be unable to pass them on.
+    const rules = this.#hasPartial ? { isEnough: isServed, ...options } : options;
+    const routing = new Routing<Endpoint, T>(this.endpoints, rules, retryWindowMs, isAllowed);
     try {
       for (let step = routing.round(time); ;) {
         if (step.kind === 'reply') return step.reply;
@@ -224,6 +243,10 @@ class LiveTime implements RoutingTime {
   }
 }
 
+function isServed(reply: unknown): boolean {
+  return (reply as { readonly kind?: string } | undefined)?.kind !== 'missing';
+}
+
 function closed(): BaristaError {
   return new BaristaError('ERR_CLOSED', 'the client was closed', { reason: 'closed-by-caller' });
 }
@@ -245,6 +268,8 @@ class Endpoint {
   readonly bulk: ReplicaConnection;
   /** Uses the clock of `performance.now()`. */
   readonly backoff = new Backoff(Math.random);
+  /** As of the last measurement. */
+  isPartial = false;
   readonly #attemptMs: number;
   readonly #onSettings: (terms: ClusterTerms) => void;
   readonly #onAcceptTime: (acceptTime: number) => void;
@@ -334,9 +359,9 @@ class Endpoint {
 
   async #identify(): Promise<void> {
     const startedAt = performance.now();
-    const { origin, terms, seen, clocks } = await promised<Status>((done) =>
-      this.connection.status(this.#attemptMs, done),
-    );
+    const status = await promised<Status>((done) => this.connection.status(this.#attemptMs, done));
+    const { origin, terms, seen, clocks } = status;
+    this.isPartial = hasNotice(status, 'catching-up');
     this.#onSettings(terms);
     this.#onAcceptTime(seen.highestTime());
     this.#id = replicaIdOf(origin);
@@ -351,7 +376,10 @@ class Endpoint {
   async #measureRoundTrip(): Promise<void> {
     const request = { needs: new VersionVector(), budgetMs: 0 };
     const startedAt = performance.now();
-    const { now = 0 } = await promised<HoldsReply>((done) => this.connection.holds(request, this.#attemptMs, done));
+    const { now = 0, isPartial = false } = await promised<HoldsReply>((done) =>
+      this.connection.holds(request, this.#attemptMs, done),
+    );
+    this.isPartial = isPartial;
     const took = performance.now() - startedAt;
     this.#reported = { time: now, at: performance.now() };
     this.#onAcceptTime(now);

@@ -121,7 +121,7 @@ export interface DeviceStatus {
   readonly uploads: number;
   /** The bytes of these attachments that are still to be sent. */
   readonly uploadBytes: number;
-  /** True while the device is online, and has stored all that the server has sent. */
+  /** True while the device is online, and has stored all that the server has sent. False during the server's first sync. */
   readonly caughtUp: boolean;
   /** When the device was last known to be caught up without pending writes, as `Date.now()` counts; null if never. */
   readonly syncedAt: number | null;

@@ -67,10 +67,12 @@ export class OpenDevice implements Device {
   }
 
   get status(): DeviceStatus {
-    const { linkState, pending, meta } = this.core;
+    const { pending, meta } = this.core;
+    const { isPartial, ...linkState } = this.core.linkState;
     const uploads = this.#attachments?.uploads;
     const error = linkState.error ?? uploads?.error ?? null;
     const rest = {
+      caughtUp: linkState.caughtUp && !isPartial,
       pending: pending.count,
       oldestPending: pending.oldest,
       uploads: uploads?.count ?? 0,

@@ -23,7 +23,7 @@ interface Chunk {
 export async function* chunksOf(
   session: Pick<Session<Uint8Array>, 'scan'>,
   scan: Scan<Uint8Array>,
-  form: WrittenForm & { readonly after: string | null },
+  form: WrittenForm & { readonly after: string | null; readonly partial?: boolean },
   warn: (text: string) => void,
 ): AsyncGenerator<Chunk> {
   let text = '';
@@ -47,7 +47,7 @@ export async function* chunksOf(
       }
     } catch (thrown) {
       if (!(thrown instanceof BaristaError) || thrown.code !== 'ERR_SNAPSHOT') throw thrown;
-      const next = await session.scan({ cursor: current.cursor });
+      const next = await session.scan({ cursor: current.cursor, complete: !form.partial });
       if (next.kind === 'missing') throw thrown;
       warn('the snapshot expired because too much changed: the rest of the dump shows current values');
       rest = next;

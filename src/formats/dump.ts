@@ -18,6 +18,8 @@ export interface DumpForm extends WrittenForm {
   readonly prefix: string;
   /** The exclusive lower bound of the dumped keys; null for no bound. */
   readonly after: string | null;
+  /** True to accept a replica whose first sync is unfinished. */
+  readonly partial?: boolean;
 }
 
 /** The progress of a dump. */
@@ -68,9 +70,9 @@ export async function dumpTo(
   const unfinished = `${target}.part`;
   using file = DumpFile.open(unfinished);
   const progress = new FileProgress<DumpProgress>(unfinished);
-  const form = JSON.stringify([task.format, task.separator, task.prefix, task.after]);
+  const form = JSON.stringify([task.format, task.separator, task.prefix, task.after, ...(task.partial ? [true] : [])]);
   const saved = progress.read(isDumpProgress);
-  const earlier = saved?.form === form && file.size >= saved.bytes ? await resumeScan(client, saved) : null;
+  const earlier = saved?.form === form && file.size >= saved.bytes ? await resumeScan(client, saved, task) : null;
   if (saved !== null && earlier !== null) {
     observer.note(`resuming after ${formatCount(saved.entries)} entries, with current values`);
   }
@@ -138,10 +140,11 @@ function isDumpProgress(read: unknown): read is DumpProgress {
 async function resumeScan(
   client: FileStore,
   { cursor, token }: DumpProgress,
+  { partial }: DumpForm,
 ): Promise<{ readonly session: Session<Uint8Array>; readonly scan: Scan<Uint8Array> } | null> {
   try {
     const session = client.session({ codec: binary, token });
-    const scan = await session.scan({ cursor });
+    const scan = await session.scan({ cursor, complete: !partial });
     return scan.kind === 'scan' ? { session, scan } : null;
   } catch (thrown) {
     if (thrown instanceof BaristaError && thrown.code === 'ERR_TOKEN') return null;
@@ -149,8 +152,8 @@ async function resumeScan(
   }
 }
 
-function rangeOf({ prefix, after }: DumpForm): ScanOptions {
-  return { prefix, ...(after === null ? {} : { from: after }) };
+function rangeOf({ prefix, after, partial }: DumpForm): ScanOptions {
+  return { prefix, complete: !partial, ...(after === null ? {} : { from: after }) };
 }
 
 /** Returns the path of the final file, following a symbolic link. Throws for a folder or a pipe. */

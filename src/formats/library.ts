@@ -22,6 +22,8 @@ export interface FileOptions {
 export interface DumpFileOptions extends FileOptions {
   /** Only keys with this prefix. */
   readonly prefix?: string;
+  /** True to dump what a replica has although its first sync is unfinished. By default that fails with ERR_PARTIAL. */
+  readonly partial?: boolean;
 }
 
 export interface LoadFileOptions extends FileOptions {
@@ -44,11 +46,11 @@ export async function dumpFile(
   path: string,
   options: DumpFileOptions = {},
 ): Promise<{ readonly entries: number; readonly bytes: number }> {
-  checkOptions(options, { ...COMMON, prefix: true }, 'dumpFile');
+  checkOptions(options, { ...COMMON, prefix: true, partial: true }, 'dumpFile');
   const observer = observerOf(path, options);
-  const { format = formatOfName(path), separator = ',', prefix = '' } = options;
+  const { format = formatOfName(path), separator = ',', prefix = '', partial = false } = options;
   const { dumpTo } = await import('./dump.js');
-  return dumpTo(client, path, { format, separator, prefix, after: null }, observer);
+  return dumpTo(client, path, { format, separator, prefix, partial, after: null }, observer);
 }
 
 /** Puts the entries of a file. It stops at an invalid line, and the same call resumes after the line is corrected. */

@@ -28,6 +28,7 @@ const FAILURE_CLASSES: Partial<Record<ErrorCode, FailureClass>> = {
   ERR_BEHIND: 'refused',
   ERR_PROCEDURE: 'unable',
   ERR_CORRUPT: 'unable',
+  ERR_PARTIAL: 'unable',
   // The replica lacks a method of a later release, or the service that has it.
   ERR_UNKNOWN_METHOD: 'unable',
 };

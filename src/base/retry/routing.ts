@@ -11,6 +11,8 @@ export interface RoutedEndpoint {
   readonly id: ReplicaId | null;
   readonly roundTripMs: number;
   readonly backoff: Backoff;
+  /** True while the replica lacks much of the store. */
+  readonly isPartial?: boolean;
 }
 
 /** The endpoint that several requests must go to; null until one has replied. */
@@ -41,7 +43,10 @@ export type RoutingStep<Endpoint, Reply> =
   /** No attempt can start in time. `expiredError` makes the error. */
   | { readonly kind: 'expired'; readonly cause: BaristaError | null };
 
-/** Repeats failover rounds until a deadline: nearest endpoint first, skipping those in backoff. */
+/**
+ * Repeats failover rounds until a deadline: nearest endpoint first, skipping those in backoff. A partial replica comes last
+ * while a whole one works. A whole one that fails must not delay each call, so it then has no priority.
+ */
 export class Routing<Endpoint extends RoutedEndpoint, Reply> {
   readonly #endpoints: readonly Endpoint[];
   readonly #rules: RoutingRules<Reply>;
@@ -67,9 +72,9 @@ export class Routing<Endpoint extends RoutedEndpoint, Reply> {
     const { nowMs } = time;
     const distance = (endpoint: Endpoint): number => {
       const { id, roundTripMs } = endpoint;
-      return endpoint === pin?.executing || (first !== null && id !== null && baseIdOf(id) === first)
-        ? -1
-        : roundTripMs;
+      if (endpoint === pin?.executing || (first !== null && id !== null && baseIdOf(id) === first)) return -1;
+      const isLast = endpoint.isPartial === true && this.#endpoints.some(isWholeAndWorking);
+      return isLast ? Number.POSITIVE_INFINITY : Math.min(roundTripMs, Number.MAX_VALUE);
     };
     // An insertion sort: for a few endpoints, `sort` would allocate more than the rest of the call.
     const available = this.#eligible().filter(({ id, backoff }) => id !== null && backoff.untilMs <= nowMs);
@@ -111,6 +116,10 @@ export class Routing<Endpoint extends RoutedEndpoint, Reply> {
     if (pinned !== null) return this.#endpoints.filter((endpoint) => endpoint === pinned);
     return this.#isAllowed === undefined ? this.#endpoints : this.#endpoints.filter(this.#isAllowed);
   }
+}
+
+export function isWholeAndWorking({ id, isPartial, backoff }: RoutedEndpoint): boolean {
+  return id !== null && isPartial !== true && backoff.lastError === null;
 }
 
 /** Returns the milliseconds until one of the endpoints leaves backoff; null if none does before the deadline. */

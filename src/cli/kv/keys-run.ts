@@ -11,13 +11,13 @@ const LINES = 1_024;
 /** Yields the keys with this prefix, one per line. */
 export async function* keyLines(
   request: ClientRequest,
-  { prefix, json }: KeysTask,
+  { prefix, json, partial }: KeysTask,
 ): AsyncGenerator<readonly string[], undefined> {
   await using client = await libraryClient(request);
   const session = client.session({ codec: binary, timeoutMs: callMs(request) });
   // Each page shows the newest state. A list of keys does not justify a snapshot at the replica.
   let lines: string[] = [];
-  for await (const { key } of await beginScan(session, { prefix, snapshot: false })) {
+  for await (const { key } of await beginScan(session, { prefix, snapshot: false, complete: !partial })) {
     lines.push(json ? JSON.stringify({ key }) : printable(key));
     if (lines.length < LINES) continue;
     yield lines;
@@ -32,4 +32,9 @@ export async function handleKeys(request: ClientRequest, task: KeysTask): Promis
   return 0;
 }
 
-export type KeysTask = { readonly kind: 'keys'; readonly prefix: string; readonly json: boolean };
+export type KeysTask = {
+  readonly kind: 'keys';
+  readonly prefix: string;
+  readonly json: boolean;
+  readonly partial?: boolean;
+};

@@ -6,6 +6,8 @@ import { count } from '../option-values.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from './client-command.js';
 import { handledBy } from './client-request.js';
 
+const PARTIAL = ['--partial', 'accept a replica whose first sync is unfinished'] as const;
+
 /** Adds the commands that list many keys. */
 export function addStoreCommands(program: Command, run: Run): void {
   const keys = addCommand(program, 'keys', 'nearest')
@@ -13,6 +15,7 @@ export function addStoreCommands(program: Command, run: Run): void {
     .summary('list keys')
     .description('Prints the keys that start with PREFIX, one per line, sorted by their UTF-8 bytes.')
     .argument('[PREFIX]', 'the key prefix (default: all keys)', '')
+    .option(...PARTIAL)
     .option('--json', 'print one JSON line per key')
     .addHelpText(
       'after',
@@ -27,6 +30,7 @@ Example:
     handledBy(async () => (await import('./keys-run.js')).handleKeys, {
       kind: 'keys',
       prefix,
+      partial: options['partial'] === true,
       json: options['json'] === true,
     }),
   );
@@ -34,6 +38,7 @@ Example:
   const store = addCommand(program, 'store', 'one')
     .summary('print all keys and values')
     .description('Prints the store of a replica: one KEY:VALUE per line, sorted by key.')
+    .option(...PARTIAL)
     .option('--json', 'print one JSON line per key')
     .addHelpText(
       'after',
@@ -52,6 +57,7 @@ Examples:
   onAction(store, 'one', run, (_words, options) =>
     handledBy(async () => (await import('../admin/replica-run.js')).handleStore, {
       kind: 'store',
+      partial: options['partial'] === true,
       json: options['json'] === true,
     }),
   );
@@ -84,6 +90,7 @@ function addDump(program: Command, run: Run): void {
     .addOption(separatorOption('a comma'))
     .option('--prefix <text>', 'only keys with this prefix', '')
     .option('--after <key>', 'only keys after this one, without a header; resumes a failed dump to standard output')
+    .option(...PARTIAL)
     .addHelpText(
       'after',
       `${FORMS}
@@ -103,6 +110,7 @@ Examples:
   onAction(dump, 'nearest', run, ([path], options) =>
     handledBy(async () => (await import('./dump-run.js')).handleDump, {
       kind: 'dump',
+      partial: options['partial'] === true,
       path: fileOf(path),
       prefix: String(options['prefix']),
       after: (options['after'] as string | undefined) ?? null,

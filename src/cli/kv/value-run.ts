@@ -86,16 +86,37 @@ const TIME_WAIT_MS = 500;
 async function withClient(request: ClientRequest, work: (client: Client) => Promise<number>): Promise<number> {
   const client = new Client(new Session<KvOperation>(randomUUID() as ClientId), request.timeoutMs);
   client.retryAt = request.retryAt ?? 'any-replica';
-  // A client tries replicas in the order of their ids, so their positions serve as ids.
   const secure = secureDialer(request.tls);
   const connections = request.at.map((address) => new ReplicaConnection({ address, secure }));
-  for (const [index, connection] of connections.entries()) client.attach(`${index}` as ReplicaId, connection);
   try {
-    if (request.task.kind === 'put') client.session.recordTime(await timeAt(connections[0], request.timeoutMs));
+    const ordered = await wholeFirst(connections, request.timeoutMs);
+    // A client tries replicas in the order of their ids, so their positions serve as ids.
+    for (const [index, connection] of ordered.entries()) client.attach(`${index}` as ReplicaId, connection);
+    if (request.task.kind === 'put') client.session.recordTime(await timeAt(ordered[0], request.timeoutMs));
     return await work(client);
   } finally {
     client.close();
   }
+}
+
+/** Puts the first whole replica that responds first. Without one, the partial replicas come before those that do not respond. */
+async function wholeFirst(
+  replicas: readonly ReplicaConnection[],
+  timeoutMs: number,
+): Promise<readonly ReplicaConnection[]> {
+  if (replicas.length === 1) return replicas;
+  const request = { needs: new VersionVector(), budgetMs: 0 };
+  const partial: ReplicaConnection[] = [];
+  const silent: ReplicaConnection[] = [];
+  for (const [at, replica] of replicas.entries()) {
+    const isLastChoice = at === replicas.length - 1 && partial.length === 0;
+    const reply = isLastChoice
+      ? { isPartial: false }
+      : await promised<HoldsReply>((done) => replica.holds(request, timeoutMs, done)).catch(() => null);
+    if (reply !== null && reply.isPartial !== true) return [...replicas.slice(at), ...partial, ...silent];
+    (reply === null ? silent : partial).push(replica);
+  }
+  return [...partial, ...silent];
 }
 
 /**

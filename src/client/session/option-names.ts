@@ -41,6 +41,7 @@ export const SCAN_OPTIONS: OptionNames<ScanOptions> = {
   limit: true,
   cursor: true,
   snapshot: true,
+  complete: true,
   ...READ_MANY_OPTIONS,
 };
 export const WATCH_OPTIONS: OptionNames<WatchOptions> = { from: true, ...READ_MANY_OPTIONS };

@@ -20,7 +20,7 @@ import { ServerClock } from './server-clock.js';
 import type { StoragePort } from './storage.js';
 import { Store } from './store.js';
 import type { SyncContext } from './sync-context.js';
-import { behindError, SyncSession } from './sync-session.js';
+import { behindError, partialError, SyncSession } from './sync-session.js';
 import { View } from './view.js';
 import { remembered } from './writers.js';
 
@@ -55,6 +55,8 @@ export interface LinkState {
   readonly server: string | null;
   readonly error: { readonly code: string; readonly message: string; readonly advice: string } | null;
   readonly caughtUp: boolean;
+  /** Set if the server has only a part of the store. */
+  readonly isPartial?: true;
   readonly download?: DownloadProgress | null;
   readonly syncedAt?: number | null;
 }
@@ -203,7 +205,9 @@ export class DeviceCore {
     if (!this.#isLeader) return this.#shared;
     const session = link.isWelcomed ? this.#session : null;
     const isBehind = session?.welcome?.coverage === 'behind';
-    const error = isBehind ? behindError(link.server) : (session?.pusher.error ?? link.error);
+    const isPartial = session?.welcome?.partial === true;
+    const failure = session?.pusher.error ?? link.error ?? (isPartial ? partialError(link.server) : null);
+    const error = isBehind ? behindError(link.server) : failure;
     const unconnected = link.isDown ? 'offline' : 'connecting';
     const connected = isBehind ? 'behind' : 'online';
     return {
@@ -211,6 +215,7 @@ export class DeviceCore {
       server: session === null ? null : link.server,
       error: error && { code: error.code, message: error.message, advice: error.advice },
       caughtUp: session?.isCaughtUp === true,
+      ...(isPartial && { isPartial }),
       download,
     };
   }

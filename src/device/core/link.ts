@@ -26,6 +26,9 @@ const PROBE_MS = 5_000;
 const LOOK_MS = 1_000;
 const LOOK_FACTOR = 500;
 
+/** How long a device stays with a server whose first sync is unfinished, before it tries the others again. */
+const PARTIAL_MS = 300_000;
+
 /** The messages that a link passes on. */
 export type Received = Extract<ServerMessage, { type: 'welcome' | 'state' | 'pushed' | 'pong' }>;
 
@@ -83,6 +86,9 @@ export class Link {
   readonly #asked = new Map<number, Asked>();
   readonly #sent = new Set<number>();
   #lastId = 0;
+  /** The partial servers that were left in search of a whole one, and the end of the stay with one of them. */
+  readonly #passedOver = new Set<string>();
+  #cancelStay: Cancel | null = null;
 
   constructor(parts: LinkParts) {
     this.#parts = parts;
@@ -243,12 +249,32 @@ export class Link {
     if (message.type === 'answer') return this.#answered(message);
     if (message.type === 'welcome') {
       this.refusals.accepted(this.server);
+      if (message.partial === true && this.#passesOver()) return this.#moveOn();
+      if (message.partial !== true && message.coverage !== 'behind') this.#passedOver.clear();
       this.isWelcomed = true;
       this.isDown = false;
       this.error = null;
       this.#sendRequests();
     }
     this.#session?.receive(message);
+  }
+
+  /** True if the partial server should be left. Once the search has led back to it, no whole one can be reached. */
+  #passesOver(): boolean {
+    const { servers, timers } = this.#parts;
+    if (servers.length < 2) return false;
+    if (!this.#passedOver.has(this.server)) return true;
+    this.#cancelStay ??= timers.after(PARTIAL_MS, () => {
+      this.#passedOver.clear();
+      this.#moveOn();
+    });
+    return false;
+  }
+
+  #moveOn(): void {
+    this.#passedOver.add(this.server);
+    this.#position += 1;
+    this.restart();
   }
 
   #answered({ id, value, error }: Extract<ServerMessage, { type: 'answer' }>): void {
@@ -284,6 +310,8 @@ export class Link {
     const session = this.#session;
     const channel = this.#channel;
     this.#cancel?.();
+    this.#cancelStay?.();
+    this.#cancelStay = null;
     this.#session = null;
     this.#channel = null;
     this.#presented = null;

@@ -37,6 +37,7 @@ export class Upkeep {
   compact(isAsked: boolean, done: (more: boolean) => void): void {
     const { current, outage, gate, answers, eager, notices, keepsExpired, clock, settings } = this.#parts;
     const claimed = current.replica.seen();
+    for (const { peer, pulls } of this.#parts.links.values()) if (pulls.takeArriving()) current.replica.receiving(peer);
     const more =
       outage.ofWrites === null &&
       answers.feeds.quietly(() => current.replica.compact(clock.now(), keepsExpired(), isAsked));

@@ -207,7 +207,12 @@ export const holdsRequest: Codec<HoldsRequest> = recordOf<HoldsRequest>('HoldsRe
 export const holdsReply: Codec<HoldsReply> = structOf<HoldsReply>('HoldsReply')
   .optional(1, 'missing', versionVector)
   .optional(2, 'now', time)
-  .build((missing, now) => (now === null ? { missing } : { missing, now }));
+  .optional(3, 'isPartial', bool)
+  .build((missing, now, isPartial) => ({
+    missing,
+    ...(now !== null && { now }),
+    ...(isPartial === true && { isPartial }),
+  }));
 
 export const writeStateRequest: Codec<WriteStateRequest> = recordOf<WriteStateRequest>('WriteStateRequest', {
   stamp: required(1, acceptStamp),
@@ -283,7 +288,9 @@ export const scanRequest: Codec<ScanRequest> = structOf<ScanRequest>('ScanReques
   .optional(7, 'snapshot', time, (request) => request.snapshot)
   .optional(8, 'needs', versionVector, (request) => request.needs)
   .optional(9, 'asOf', time, (request) => request.asOf ?? null)
-  .build((from, before, reverse, after, entriesMax, hold, snapshot, needs, asOf) => ({
+  .optional(10, 'complete', bool, (request) => request.complete ?? null)
+  .build((from, before, reverse, after, entriesMax, hold, snapshot, needs, asOf, complete) => ({
+    ...(complete === true && { complete }),
     range: { from, before },
     reverse,
     after,

@@ -14,8 +14,8 @@ import type { Staging } from './staging.js';
  * - `followers`: devices, queries and the hub.
  * - `peers`: pulls and bundles.
  * - `traffic`: `/ready`.
- * - `copies`: complete backups, digests, and the removal of unreferenced attachments. The status then says that the replica is
- *   catching up.
+ * - `copies`: complete scans and backups, digests, and the removal of unreferenced attachments. The status then says that the
+ *   replica is catching up, and clients and devices prefer another.
  */
 export type Use =
   | 'read needs'

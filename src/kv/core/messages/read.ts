@@ -75,6 +75,8 @@ export interface ScanRequest {
   readonly needs: VersionVector | null;
   /** As in a `ReadRequest`. Ignored with a snapshot. */
   readonly asOf?: number;
+  /** True to refuse a store that is known to be incomplete. Ignored with a snapshot. */
+  readonly complete?: true;
 }
 
 export interface ScanEntry<Value> extends FoundValue<Value> {
@@ -107,6 +109,8 @@ export interface HoldsReply {
   readonly missing: VersionVector | null;
   /** The accept time that the replica's clock shows. Set if the request needs nothing. */
   readonly now?: number;
+  /** True while the replica lacks much of the store. Set if the request needs nothing. */
+  readonly isPartial?: true;
 }
 
 /** Waits until a write is sufficiently replicated. */

@@ -185,6 +185,10 @@ export const CATALOGUE = {
     when: 'All keys of a range were requested from a replica whose first sync is unfinished.',
     advice: 'Use another replica, or restore its link. To read only what has arrived, add --partial.',
   },
+  ERR_UNSENT: {
+    when: 'The replica to retire may have the only copy of some writes or attachments.',
+    advice: 'Let it finish its upload. If its machine is gone, add --force.',
+  },
   ERR_NOT_LINKED: {
     when: 'The two replicas are not linked.',
     advice: 'Link the two replicas first.',

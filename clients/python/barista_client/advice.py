@@ -38,6 +38,8 @@ ADVICE: Mapping[str, str] = {
     "ERR_OUTCOME": "Check whether it was applied before you retry it.",
     "ERR_RETIRED": "It switches to a new incarnation and replicates its writes automatically. If it does not, restart it.",
     "ERR_BEHIND": "It catches up automatically while it is linked with its peers. Meanwhile, use another replica.",
+    "ERR_PARTIAL": "Use another replica, or restore its link. To read only what has arrived, add --partial.",
+    "ERR_UNSENT": "Let it finish its upload. If its machine is gone, add --force.",
     "ERR_NOT_LINKED": "Link the two replicas first.",
     "ERR_PORT_IN_USE": "Choose another port, or 0 for a free one. cleanup-ports.sh stops replicas left by an earlier run.",
     "ERR_START": "Fix the error shown in the replica's output, then restart it.",

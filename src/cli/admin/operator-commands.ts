@@ -120,8 +120,8 @@ Prints one fact per line, with a blank line between replicas:
   base TIME                 writes up to TIME are compacted; 0 if none are
   stable TIME               every member is known to have all writes up to TIME;
                             0 if unknown
-  unsent NUMBER             about how many writes of this replica no peer has
-                            yet; they are lost with this machine
+  unsent NUMBER             about how many writes and attachments of this
+                            replica no peer has; they are lost with this machine
   waits-for ID#INCARNATION  each member that holds back the stable time
   unmet PEER                each peer, by ID or address, that was never reached;
                             until it is, no write is stable unless some are
@@ -245,6 +245,7 @@ Example:
         'that they retained for it.',
     )
     .argument('<ID>', 'the ID of the replica to retire', id)
+    .option('--force', 'give up the writes and attachments that only it has')
     .addHelpText(
       'after',
       `
@@ -253,13 +254,20 @@ Without this command, the other replicas stop waiting after the server's
 writes that only it has. They keep their timestamps, so they do not overwrite
 later writes.
 
+The command fails with ERR_UNSENT if it knows of writes or attachments that have
+not arrived from that replica.
+
 The member that the ID matches, and the outcome, go to standard error.
 ${SILENT_HELP}
 Example:
   barista retire till-7 --at 127.0.0.1:7070`,
     );
-  onAction<readonly [string]>(retire, 'one', run, ([id]) =>
-    handledBy(async () => (await import('./retire-run.js')).handleRetire, { kind: 'retire', id }),
+  onAction<readonly [string]>(retire, 'one', run, ([id], { force }) =>
+    handledBy(async () => (await import('./retire-run.js')).handleRetire, {
+      kind: 'retire',
+      id,
+      force: force === true,
+    }),
   );
 
   const compact = addCommand(program, 'compact', 'one')

@@ -1,4 +1,5 @@
 import { formatMember } from '../../../master/output/format.js';
+import { BaristaError } from '../../base/errors.js';
 import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';
 import { printable } from '../../base/printable.js';
@@ -13,9 +14,11 @@ import { printMessage } from '../print-message.js';
 export interface RetireTask {
   readonly kind: 'retire';
   readonly id: string;
+  /** True to give up the data that only the retired replica is known to have. */
+  readonly force: boolean;
 }
 
-export async function handleRetire(request: ClientRequest, { id }: RetireTask): Promise<number> {
+export async function handleRetire(request: ClientRequest, { id, force }: RetireTask): Promise<number> {
   const { timeoutMs } = request;
   const say = (line: string): void => printMessage(printable(line));
   return withReplica(request, async (replica) => {
@@ -30,8 +33,12 @@ export async function handleRetire(request: ClientRequest, { id }: RetireTask): 
       const member = (await askFleet(replica, timeoutMs).catch(() => [])).find((it) => it.id === id);
       say(`${id} matches the member ${name} of cluster ${status.terms.cluster}${contactOf(member)}`);
       for (const { text } of member?.notices ?? []) say(`notice ${id}: ${text}`);
-      const missing = missingOf(status, id);
-      if (missing !== null) say(missing);
+      const missing = missingOf(status, id, member);
+      if (missing !== null && !force) {
+        const advice = `Start ${id}, and wait until its \`barista status\` has no unsent line. If its machine is gone, add --force to give that data up.`;
+        throw new BaristaError('ERR_UNSENT', `${id} was not retired: ${missing}`, { advice });
+      }
+      if (missing !== null) say(`warning: ${missing}. Keep its data directory, if that still exists`);
     }
 
     await promised<void>((done) => replica.retire({ id: id as ReplicaId }, timeoutMs, done));
@@ -48,13 +55,17 @@ function otherMembersOf({ origin, seen, retired }: Status): readonly Origin[] {
   return [...latest.values()].filter((member) => !retired.includes(member));
 }
 
-/** Describes the writes of a peer that the replica knows of and lacks; null if it knows of none. */
-function missingOf({ origin, links }: Status, id: string): string | null {
+/** Describes the data that may exist only at the member; null if the replica knows of none. */
+function missingOf({ origin, links, awaitsContentOf = [] }: Status, id: string, member?: FleetMember): string | null {
   const left = links.find(({ peer }) => peer === id)?.backlog?.left ?? 0;
-  if (left === 0) return null;
   // Without an estimate from the peer, a backlog counts as one write.
   const writes = left === 1 ? 'at least 1 write' : `about ${left} writes`;
-  return `warning: ${id} has ${writes} that ${replicaIdOf(origin)} has not received. Unless another replica has them, keep its data directory, and start it again to deliver them`;
+  const lacked = [
+    ...(left > 0 ? [writes] : []),
+    ...(awaitsContentOf.includes(id as ReplicaId) ? ['the content of attachments'] : []),
+  ];
+  if (lacked.length > 0) return `${id} has ${lacked.join(' and ')} that ${replicaIdOf(origin)} has not received`;
+  return member?.notices.some(({ code }) => code === 'unsent') ? `${id} has last reported unsent data` : null;
 }
 
 function contactOf(member: FleetMember | undefined): string {

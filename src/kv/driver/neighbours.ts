@@ -1,11 +1,12 @@
 import { type Address, isSameAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
-import { type Origin, originOf, type ReplicaId } from '../../base/ids.js';
+import { type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import type { LinkRequest, ThrottleRequest } from '../core/messages/admin.js';
+import { VersionVector } from '../core/model/version-vector.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { Link } from './link/link.js';
-import { isRetiredPeer } from './observation.js';
+import { heldBy, isRetiredPeer } from './observation.js';
 import type { StepContext } from './step-context.js';
 
 interface NeighboursParts extends StepContext {
@@ -23,9 +24,12 @@ interface NeighboursParts extends StepContext {
 export class Neighbours {
   readonly #parts: NeighboursParts;
   #members: readonly Origin[] = [];
+  /** The members at the last `noteLosses`. */
+  #holders: readonly Origin[];
 
   constructor(parts: NeighboursParts) {
     this.#parts = parts;
+    this.#holders = parts.current.replica.status.members;
   }
 
   /** Links a peer, or moves its link to another address. Answers once the new member is durable. */
@@ -97,8 +101,20 @@ export class Neighbours {
   /** Wakes idle links if the membership has changed. */
   noteMembers(): void {
     const { current } = this.#parts;
+    this.noteLosses();
     if (this.#members !== current.replica.status.members) this.wake();
     this.#members = current.replica.status.members;
+  }
+
+  /** A neighbour that was retired, emptied or restored may have had the only other copy of this replica's writes. */
+  noteLosses(): void {
+    const { current, links, outage } = this.#parts;
+    const core = current.replica;
+    const before = this.#holders;
+    if (before === core.status.members || outage.isRecent) return;
+    this.#holders = core.status.members;
+    if (!before.some((member) => links.has(replicaIdOf(member)) && core.membership.hasEnded(member))) return;
+    core.recountDelivery(heldBy(core, links.values()).reduce((all, held) => all.join(held), new VersionVector()));
   }
 
   /** See `LinkSteps.isRevoked`. */

@@ -30,7 +30,7 @@ export interface Observation {
   readonly isCatchingUp: boolean;
   /** False while clients should prefer another replica for that reason. */
   readonly takesTraffic: boolean;
-  /** See `Status.unsent`. */
+  /** The writes among `Status.unsent`. */
   readonly unsent: number;
   readonly logWrites: number;
   readonly keys: number;
@@ -175,7 +175,12 @@ export function awaitedLinks<L extends { readonly peer: ReplicaId }>(
 export function unsentOf<Op>(core: Replica<Op, unknown>, links: Iterable<Link<Op>>): UnsentCount | null {
   const awaited = awaitedLinks(core, links);
   if (awaited.length === 0 && core.membership.alone) return null;
-  return core.status.unsent(awaited.flatMap(({ held }) => (held === null ? [] : [held[1]])));
+  return core.status.unsent(heldBy(core, awaited));
+}
+
+/** The vectors of the peers. That of an incarnation that has ended says nothing about its successor. */
+export function heldBy<Op>({ membership }: Members, links: Iterable<Link<Op>>): readonly VersionVector[] {
+  return [...links].flatMap(({ held }) => (held === null || membership.hasEnded(held[0]) ? [] : [held[1]]));
 }
 
 /** True if the replica was retired, and has not returned. */

@@ -20,6 +20,9 @@ export function statusOf(store: Store, opened: Opened, done: Done<Status>): void
     if (!outcome.ok) return done(outcome);
     const { disk, discovery, uplink, group, web } = opened;
     const status = withTraffic(outcome.value, store, opened);
+    const content = store.attachments.unsent();
+    const unsent = (status.unsent ?? 0) + content.count;
+    const awaitsContentOf = store.attachments.awaitedFrom();
     const all = [
       ...coded('disk', disk?.notice),
       ...noticesOfCertificates(store, status),
@@ -30,9 +33,12 @@ export function statusOf(store: Store, opened: Opened, done: Done<Status>): void
       ...coded('group', ...(group?.notices ?? [])),
       ...coded('rejected', ...(web?.notices ?? [])),
       ...noticesIn(status),
+      ...coded('unsent', content.notice),
     ];
     const devices = web && { devices: web.counts().connected, ...(web.url !== null && { web: web.url }) };
     const data = {
+      ...(unsent > 0 && { unsent }),
+      ...(awaitsContentOf.length > 0 && { awaitsContentOf }),
       ...(store.data.isInMemory && { inMemory: true as const }),
       ...(opened.keeper?.isCopy === true && { isCopy: true as const }),
     };

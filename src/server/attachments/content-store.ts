@@ -15,11 +15,13 @@ import { FLUSH_BYTES, HASHERS_MAX } from './limits.js';
  *   ID               the content
  *   ID.sums          the digests of its chunks
  *   ID.KEY           an empty claim: the content was uploaded under that key, and may be read through it
+ *   ID.KEY.unsent    an empty mark: no peer is known to have the content under that key
  *   ID.corrupt       content that no longer matches its hash
  *   KEY.UPLOAD.part  an unfinished upload
  */
 const CONTENT_FILE = /^([0-9a-f]{64}-\d+)(?:\.([0-9a-f]{64}))?$/;
 const PART = '.part';
+const UNSENT = '.unsent';
 const DIGEST_BYTES = 32;
 const NOTHING = new Uint8Array();
 
@@ -40,6 +42,7 @@ export class ContentStore {
   readonly #hashers = new Map<string, Hasher>();
   /** The last operation on each file. */
   readonly #locks = new Map<string, Promise<unknown>>();
+  readonly #unsent = new Set<string>();
   #isClosed = false;
   /** True once the store has had a file. */
   isUsed = false;
@@ -59,6 +62,7 @@ export class ContentStore {
     const store = new ContentStore(files, log);
     for (const file of await files.list()) {
       store.isUsed = true;
+      if (file.endsWith(UNSENT)) store.#unsent.add(file.slice(0, -UNSENT.length));
       const [, id, key] = CONTENT_FILE.exec(file) ?? [];
       if (id === undefined) continue;
       if (key === undefined) store.#setPresent(id, true);
@@ -76,6 +80,24 @@ export class ContentStore {
     return this.#present.has(id) && this.#claims.get(id)?.has(claimOf(name)) === true;
   }
 
+  /** The claims whose content no peer is known to have. */
+  get unsent(): ReadonlySet<string> {
+    return this.#unsent;
+  }
+
+  /** Records whether a peer has the content. It takes effect at once, and a failing disk only forgets it at the next start. */
+  markUnsent(name: AttachmentName, isUnsent: boolean): void {
+    const claim = claimOf(name);
+    if (this.#unsent.has(claim) === isUnsent) return;
+    if (isUnsent) this.#unsent.add(claim);
+    else this.#unsent.delete(claim);
+    const store = (): Promise<void> =>
+      this.#unsent.has(claim)
+        ? this.#files.write(claim + UNSENT, 0, NOTHING, false)
+        : this.#files.remove(claim + UNSENT);
+    this.#locked(idOf(name), store).catch(() => undefined);
+  }
+
   claims(): readonly string[] {
     return [...this.#claims.values()].flatMap((claims) => [...claims]);
   }
@@ -85,8 +107,11 @@ export class ContentStore {
     return this.has(name) ? name.size : ((await this.#files.stat(partOf(name.key, idOf(name))))?.size ?? 0);
   }
 
-  /** Continues an upload, and returns the number of bytes that it has. Rejects with ERR_CONTENT_MISMATCH at its end. */
-  async write({ key, upload, content, offset, bytes }: WriteAttachmentRequest): Promise<number> {
+  /**
+   * Continues an upload, and returns the number of bytes that it has. Rejects with ERR_CONTENT_MISMATCH at its end. With
+   * `isFirstCopy`, the content comes from a user, and counts as unsent.
+   */
+  async write({ key, upload, content, offset, bytes }: WriteAttachmentRequest, isFirstCopy = false): Promise<number> {
     checkSize(Math.max(offset + bytes.length, content?.size ?? 0));
     const isNamed = upload === null ? content !== null : /^[0-9a-f]{32}$/.test(upload);
     if (!isNamed || (content !== null && (!isContent(content) || offset + bytes.length > content.size))) {
@@ -110,7 +135,7 @@ export class ContentStore {
       }
       const isLast = name !== null && received >= name.size;
       const hasher = await this.#hashed(part, isLast ? received : received - (received % CHUNK_BYTES));
-      if (isLast) await this.#complete(part, name, hasher);
+      if (isLast) await this.#complete(part, name, hasher, isFirstCopy);
       return received;
     });
   }
@@ -171,6 +196,7 @@ export class ContentStore {
       if (!isDue()) return false;
       const claims = this.#claimsOn(id);
       claims.delete(claim);
+      if (this.#unsent.delete(claim)) await this.#files.remove(claim + UNSENT);
       // The claim goes last, so that the next collection finds what a crash leaves.
       if (claims.size === 0) {
         this.#claims.delete(id);
@@ -193,7 +219,7 @@ export class ContentStore {
       const key = byDigest.get(file.split('.')[isUpload ? 0 : 1] ?? '');
       if (key === undefined) continue;
       if (isUpload) await this.#locked(file, async () => (isDue(key) ? this.#discard(file) : undefined));
-      else await this.release(file, () => isDue(key));
+      else if (!file.endsWith(UNSENT)) await this.release(file, () => isDue(key));
     }
     await this.#files.flush();
   }
@@ -213,7 +239,7 @@ export class ContentStore {
     await Promise.all(this.#locks.values());
   }
 
-  async #complete(part: string, name: AttachmentName, hasher: Hasher): Promise<void> {
+  async #complete(part: string, name: AttachmentName, hasher: Hasher, isFirstCopy: boolean): Promise<void> {
     const { hash, size } = await hasher.content();
     this.#hashers.delete(part);
     if (hash !== name.hash || size !== name.size) {
@@ -224,6 +250,10 @@ export class ContentStore {
     await this.#locked(id, async () => {
       // The claim comes first, so that a crash leaves no content that collection would not find.
       await this.#claim(name);
+      if (isFirstCopy) {
+        await this.#files.write(claimOf(name) + UNSENT, 0, NOTHING, false);
+        this.#unsent.add(claimOf(name));
+      }
       // Present content is replaced too: unlike that, these bytes have just been verified.
       await this.#files.write(`${id}.sums`, 0, concatBytes(hasher.digests), true);
       await this.#files.write(part, size, NOTHING, true);

@@ -22,6 +22,12 @@ export const WANTED_MAX = 100_000;
 /** The number of missing attachments in one reply. */
 export const MISSING_PAGE = 64;
 
+/** The number of unsent or missing attachments whose references a status looks up. */
+export const EXAMINED_MAX = 1_000;
+
+/** Unsent content has a notice once it has waited this long. */
+export const UNSENT_MS = 25_000;
+
 /** How long one attachment is replicated before the next gets its turn. */
 export const TURN_MS = 5_000;
 

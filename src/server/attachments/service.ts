@@ -4,7 +4,7 @@ import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { BLOCK_BYTES } from '../../attachments/hashing.js';
 import { isContent } from '../../attachments/reference.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
-import type { ReplicaId } from '../../base/ids.js';
+import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import { Archive } from '../../kv/core/bases/archive.js';
 import type * as messages from '../../kv/core/messages/attachment.js';
@@ -15,9 +15,17 @@ import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { Collector } from './collector.js';
 import type { ContentStore } from './content-store.js';
 import type { Files } from './files.js';
-import { COLLECT_MS_MAX, FIRST_COLLECT_MS_MAX, LIMITED_PIECE_MS } from './limits.js';
+import {
+  COLLECT_MS_MAX,
+  EXAMINED_MAX,
+  FIRST_COLLECT_MS_MAX,
+  LIMITED_PIECE_MS,
+  MISSING_PAGE,
+  UNSENT_MS,
+} from './limits.js';
 import { findReferences, type Keys, nameIn } from './references.js';
 import { type ReachablePeer, Replicator, type ReplicatorParts, untilPaid } from './replicator.js';
+import { UnsentContent } from './unsent-content.js';
 
 /** A check replies once it has hashed this much content, or has run this long. */
 const CHECK_BYTES = 64 * 1024 * 1024;
@@ -49,6 +57,7 @@ export class AttachmentService {
   readonly store: ContentStore;
   readonly #keys: Keys;
   readonly #replicator: Replicator;
+  readonly #unsent: UnsentContent;
   readonly #collector: Collector;
   readonly #closing = new AbortController();
   #timer: NodeJS.Timeout;
@@ -59,7 +68,7 @@ export class AttachmentService {
   readonly calls: Answering<KvOperation, Uint8Array, AttachmentCallName> = {
     writeAttachment: this.#unlessPaused((request, done) => settle(this.#write(request), done)),
     readAttachment: this.#unlessPaused((request, done) => settle(this.#read(request), done)),
-    missingAttachments: this.#unlessPaused(({ skip }, done) => done(succeed({ missing: this.#replicator.list(skip) }))),
+    missingAttachments: this.#unlessPaused((request, done) => done(succeed({ missing: this.#missing(request) }))),
     checkAttachments: ({ after }, done) => settle(this.#check(after), done),
   };
 
@@ -68,8 +77,11 @@ export class AttachmentService {
     this.#parts = parts;
     this.store = store;
     this.#keys = new Archive(storage, kvMachine);
+    this.#unsent = new UnsentContent(store, parts.steady, (name) => this.isReferenced(name));
     this.#replicator = new Replicator({
       ...parts,
+      unsent: this.#unsent,
+      hasOnePeer: () => this.#awaitedPeers === 1,
       peers: () => reachablePeers(driver),
       origin: () => driver.feeds.core.origin,
     });
@@ -108,13 +120,49 @@ export class AttachmentService {
   }
 
   /** True if the key's value, a write in the log or a conflict refers to the content. */
-  isReferenced({ key, hash, size }: messages.AttachmentName): boolean {
-    const { storage, driver } = this.#parts;
-    const refers = (write: Parameters<typeof nameIn>[0] | null): boolean => {
-      const name = write?.key === key ? nameIn(write) : null;
-      return name?.hash === hash && name.size === size;
-    };
-    return refers(storage.base(key)) || storage.history(key).some(refers) || driver.retainedConflicts().some(refers);
+  isReferenced(name: messages.AttachmentName): boolean {
+    return this.#writerOf(name) !== undefined || this.#parts.driver.retainedConflicts().some((it) => refers(it, name));
+  }
+
+  /** The attachments that would be lost with this replica, and the notice for them. A replica without peers has neither. */
+  unsent(): { readonly count: number; readonly notice: string | null } {
+    const { driver } = this.#parts;
+    if (this.#awaitedPeers === 0 && driver.feeds.core.membership.alone) return { count: 0, notice: null };
+    // The keys of the marks are not known before the first search.
+    if (!this.#isSearched) return { count: this.store.unsent.size, notice: null };
+
+    const { count, waitedMs } = this.#unsent.measure();
+    const many = count === 1 ? '1 attachment' : `${count} attachments`;
+    const notice = `no other replica has the content of ${many} yet. Keep this replica running and linked until that is uploaded`;
+    return { count, notice: waitedMs < UNSENT_MS ? null : notice };
+  }
+
+  /** The replicas that wrote the references of missing content. Each may have the only copy. */
+  awaitedFrom(): readonly ReplicaId[] {
+    const writers = this.#replicator.list(0, EXAMINED_MAX).flatMap((name) => this.#writerOf(name) ?? []);
+    return [...new Set(writers.map(replicaIdOf))];
+  }
+
+  #writerOf(name: messages.AttachmentName): Origin | undefined {
+    const { storage } = this.#parts;
+    const base = storage.base(name.key);
+    return (base !== null && refers(base, name) ? base : storage.history(name.key).find((it) => refers(it, name)))
+      ?.origin;
+  }
+
+  get #awaitedPeers(): number {
+    const { driver } = this.#parts;
+    return [...driver.peers].filter((peer) => !driver.isRetired(peer as ReplicaId)).length;
+  }
+
+  /**
+   * A replica that reaches no peer cannot ask whether they have its unsent content. It lists that as missing, and a peer
+   * that has it then begins an upload, which ends with the first piece.
+   */
+  #missing({ skip, from }: messages.MissingAttachmentsRequest): readonly messages.AttachmentName[] {
+    const missing = this.#replicator.list(skip);
+    if (from === undefined || reachablePeers(this.#parts.driver).length > 0) return missing;
+    return [...missing, ...this.#unsent.next(Math.max(MISSING_PAGE - 1 - missing.length, 0))];
   }
 
   /** Names this run of the replica. Content that it has had stays, but the next run may be on a reverted disk. */
@@ -184,7 +232,9 @@ export class AttachmentService {
 
   /** A peer pushes one piece at a time, so a late reply keeps it within the limit of its link. */
   async #write(request: messages.WriteAttachmentRequest): Promise<messages.WriteAttachmentReply> {
-    const received = await this.store.write(request);
+    const { key, content, from } = request;
+    const received = await this.store.write(request, from === undefined);
+    if (from !== undefined && content !== null) this.#unsent.confirmed({ ...content, key });
     const limit = this.#contactOf(request)?.limit;
     await untilPaid(limit, this.#parts.timers, () => this.#closing.signal.aborted);
     const bytesMax = limit?.bytesIn(LIMITED_PIECE_MS) ?? BLOCK_BYTES;
@@ -196,10 +246,15 @@ export class AttachmentService {
     offset,
     bytesMax,
     replicates,
+    from,
   }: messages.ReadAttachmentRequest): Promise<messages.ReadAttachmentReply> {
     if (!isContent(name)) throw new BaristaError('ERR_PROTOCOL', 'the attachment has an invalid hash or size');
     this.#collector.touch(name);
     const bytes = await this.store.read(name, offset, bytesMax);
+    if (bytes !== null && from !== undefined && offset < name.size) {
+      if (this.#awaitedPeers === 1) this.#unsent.lacked(name);
+      if (offset + bytes.length >= name.size) this.#replicator.served();
+    }
     if (bytes !== null) return { bytes, received: name.size };
     this.#checkOpen();
     // A caller cannot make the replica fetch content that its key does not refer to.
@@ -232,6 +287,11 @@ export class AttachmentService {
   #checkOpen(): void {
     if (this.#closing.signal.aborted) throw new BaristaError('ERR_CLOSED', 'the replica is closing');
   }
+}
+
+function refers(write: Parameters<typeof nameIn>[0], { key, hash, size }: messages.AttachmentName): boolean {
+  const name = write.key === key ? nameIn(write) : null;
+  return name?.hash === hash && name.size === size;
 }
 
 function reachablePeers(driver: Driver): readonly ReachablePeer[] {

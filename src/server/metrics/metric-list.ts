@@ -194,9 +194,11 @@ export const METRICS: readonly MetricKind[] = [
     (now) => [[now.backupAgeMs / 1_000, { cluster_name: now.cluster, cluster_id: clusterIdOf(now) }]],
   ),
 
-  gauge('barista_unsent_writes', 'Writes of this replica that no peer is known to have', ({ replica }) => [
-    [replica.unsent],
-  ]),
+  gauge(
+    'barista_unsent_writes',
+    'Writes and attachments of this replica that no peer is known to have',
+    ({ replica }) => [[replica.unsent]],
+  ),
   gauge('barista_unstable_seconds', 'Age of the oldest write that some member may be missing', ({ replica }) =>
     seconds(replica.unstableMs),
   ),

@@ -161,7 +161,7 @@ export class MonitoringServer {
     const group = await groupOf(this.#replica.group);
     const replica = driver.observe();
     return {
-      replica,
+      replica: { ...replica, unsent: replica.unsent + this.#replica.attachments.unsent().count },
       hub: this.#replica.uplink?.state ?? null,
       trafficOf: this.#replica.trafficOf,
       meter: this.meter,

@@ -1,4 +1,4 @@
-import type { Origin } from '../../../base/ids.js';
+import { isSameReplica, type Origin } from '../../../base/ids.js';
 import { VersionVector } from '../model/version-vector.js';
 import type { DeliveryState, ReplicaState } from '../ports/state.js';
 
@@ -9,7 +9,10 @@ const STORED_EVERY_MS = 10_000;
 export class Delivery {
   /** The accept time of the last such write. */
   upTo: number;
-  /** The same for the earlier incarnations of this storage that have further writes. */
+  /**
+   * The same for the earlier incarnations of this storage that have further writes. After a peer has lost writes, it also has
+   * this incarnation, and then says what peers have now. `upTo` never falls, because it also shows where a fork begins.
+   */
   former: VersionVector;
   readonly #self: Origin;
   readonly #seen: VersionVector;
@@ -22,7 +25,7 @@ export class Delivery {
     this.upTo = Math.min(delivered, seen.get(self));
     const { origin, former } = compaction.delivery;
     this.former = former;
-    if (origin !== self) this.#raiseFormer(new VersionVector([[origin, delivered]]));
+    if (origin !== self && !former.has(origin)) this.#raiseFormer(new VersionVector([[origin, delivered]]));
   }
 
   get state(): DeliveryState {
@@ -39,6 +42,20 @@ export class Delivery {
     const { size } = this.former;
     if (size > 0) this.#raiseFormer(vector.filtered((origin) => this.former.has(origin)));
     return this.former.size < size;
+  }
+
+  /** Covers the own writes that a peer is believed to have now. */
+  get held(): VersionVector {
+    return this.former.has(this.#self)
+      ? this.former.clone()
+      : this.former.join(new VersionVector([[this.#self, this.upTo]]));
+  }
+
+  /** Forgets the earlier claims, because a peer that made them may be gone. `vector` is what the remaining peers have. */
+  recount(vector: VersionVector): void {
+    const own = [...this.#seen.entries()].filter(([origin]) => isSameReplica(origin, this.#self));
+    this.former = new VersionVector();
+    this.#raiseFormer(new VersionVector(own.map(([origin]) => [origin, vector.get(origin)])));
   }
 
   /** True if the value is due to be stored. */

@@ -2,7 +2,7 @@ import { isSameReplica, type Origin } from '../../../base/ids.js';
 import { stampsOf } from '../keys/summary.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Delivery } from '../membership/delivery.js';
-import { VersionVector } from '../model/version-vector.js';
+import type { VersionVector } from '../model/version-vector.js';
 
 /** How many keys are searched for compacted writes that no peer has. */
 const SEARCHED_KEYS_MAX = 20_000;
@@ -36,7 +36,7 @@ export class UnsentWrites<Op, Value> {
   /** `held` are the vectors of peers. Only they show what became of an incarnation that was restored from a backup. */
   count(held: readonly VersionVector[]): UnsentCount {
     const { self, log, delivery } = this.#parts;
-    const delivered = delivery.former.join(new VersionVector([[self, delivery.upTo]]));
+    const delivered = delivery.held;
     const own = log.seen.filtered((it) => delivered.has(it) || (held.length > 0 && isSameReplica(it, self)));
     for (const [origin] of own.entries()) for (const vector of held) delivered.raise(origin, vector.get(origin));
     const upTo = own.filtered((origin) => own.get(origin) > delivered.get(origin));

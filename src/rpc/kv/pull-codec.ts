@@ -123,6 +123,7 @@ export const pullRequest: Codec<WithFleetNews<PullRequest>> = structOf<WithFleet
   .optional(19, 'wantsStarts', bool, ({ wantsStarts }) => wantsStarts ?? null)
   .optional(20, 'staged', versionVector, ({ staged }) => staged ?? null)
   .optional(25, 'inMemory', bool, ({ inMemory }) => inMemory ?? null)
+  .optional(39, 'isFull', bool, ({ isFull }) => isFull ?? null)
   .optional(40, 'fleet', fleetNews, ({ fleet }) => fleet ?? null)
   .build(
     (
@@ -147,6 +148,7 @@ export const pullRequest: Codec<WithFleetNews<PullRequest>> = structOf<WithFleet
       wantsStarts,
       staged,
       inMemory,
+      isFull,
       fleet,
     ) => ({
       terms,
@@ -169,6 +171,7 @@ export const pullRequest: Codec<WithFleetNews<PullRequest>> = structOf<WithFleet
       ...(ahead === true ? { ahead } : {}),
       ...(wantsStarts === true ? { wantsStarts } : {}),
       ...(inMemory === true ? { inMemory } : {}),
+      ...(isFull === true ? { isFull } : {}),
       ...(fleet === null ? {} : { fleet }),
     }),
   );

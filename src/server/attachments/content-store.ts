@@ -140,6 +140,11 @@ export class ContentStore {
     });
   }
 
+  /** Rejects with ERR_NO_ROOM unless the rest of the content fits. */
+  async checkRoom(name: AttachmentName): Promise<void> {
+    if (!this.#present.has(idOf(name))) await this.#files.checkRoom(name.size - (await this.received(name)));
+  }
+
   /** Claims content that is present under another key. The caller has established that it was uploaded under this one. */
   adopt(name: AttachmentName): Promise<boolean> {
     return this.#locked(idOf(name), async () => {

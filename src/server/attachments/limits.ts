@@ -44,6 +44,9 @@ export const ASK_MS = 2_000;
 export const RETRY_MS_MIN = 200;
 export const RETRY_MS_MAX = 5 * 60_000;
 
+/** The longest pause after a transfer has failed, so that it resumes within a minute of the cure. */
+export const FAILED_MS_MAX = 50_000;
+
 /** The longest time between two collections, and before the first. */
 export const COLLECT_MS_MAX = 3_600_000;
 export const FIRST_COLLECT_MS_MAX = 60_000;

@@ -68,7 +68,7 @@ export class AttachmentService {
   readonly calls: Answering<KvOperation, Uint8Array, AttachmentCallName> = {
     writeAttachment: this.#unlessPaused((request, done) => settle(this.#write(request), done)),
     readAttachment: this.#unlessPaused((request, done) => settle(this.#read(request), done)),
-    missingAttachments: this.#unlessPaused((request, done) => done(succeed({ missing: this.#missing(request) }))),
+    missingAttachments: this.#unlessPaused((request, done) => settle(this.#missing(request), done)),
     checkAttachments: ({ after }, done) => settle(this.#check(after), done),
   };
 
@@ -159,10 +159,14 @@ export class AttachmentService {
    * A replica that reaches no peer cannot ask whether they have its unsent content. It lists that as missing, and a peer
    * that has it then begins an upload, which ends with the first piece.
    */
-  #missing({ skip, from }: messages.MissingAttachmentsRequest): readonly messages.AttachmentName[] {
+  async #missing({ skip, from }: messages.MissingAttachmentsRequest): Promise<messages.MissingAttachmentsReply> {
     const missing = this.#replicator.list(skip);
-    if (from === undefined || reachablePeers(this.#parts.driver).length > 0) return missing;
-    return [...missing, ...this.#unsent.next(Math.max(MISSING_PAGE - 1 - missing.length, 0))];
+    if (from === undefined) return { missing };
+    // A refusal is shorter than the list, and than the piece that would follow it.
+    const [smallest] = missing.toSorted((a, b) => a.size - b.size);
+    if (smallest !== undefined) await this.store.checkRoom(smallest);
+    if (reachablePeers(this.#parts.driver).length > 0) return { missing };
+    return { missing: [...missing, ...this.#unsent.next(Math.max(MISSING_PAGE - 1 - missing.length, 0))] };
   }
 
   /** Names this run of the replica. Content that it has had stays, but the next run may be on a reverted disk. */

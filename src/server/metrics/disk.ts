@@ -1,4 +1,5 @@
-import { constants, statfsSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { constants, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { access, readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.js';
@@ -59,6 +60,24 @@ export function lacksRoom(dataDir: string, bytes: number): string | null {
   } catch {
     // The flush reports what is wrong with the directory.
     return null;
+  }
+}
+
+/** Describes why a file of this size cannot be written; null if it can. A file system may compress zeros away. */
+export function testWrite(dataDir: string, bytes: number): string | null {
+  const path = join(dataDir, 'write-test');
+  try {
+    try {
+      const { bavail, bsize, blocks } = statfsSync(dataDir);
+      // A test that filled the disk could make a flush fail.
+      if (blocks > 0 && bavail * bsize < bytes) return `${bavail * bsize} bytes are free`;
+      writeFileSync(path, randomBytes(bytes), { flush: true, mode: 0o600 });
+    } finally {
+      rmSync(path, { force: true });
+    }
+    return null;
+  } catch (thrown) {
+    return messageOf(thrown);
   }
 }
 

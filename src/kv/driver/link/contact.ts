@@ -55,6 +55,8 @@ export class Contact {
   readonly #pauseHeartbeat: HeldPoll;
   /** The last such heartbeat: whether the peer has paused the link, and for how long that holds. */
   #pauseHeard: { readonly paused: boolean; readonly at: number; readonly forMs: number } | null = null;
+  /** True if the peer has said in its last request, or in reply to the last push, that it cannot store anything. */
+  isPeerFull = false;
   /** True if writes are pushed to the peer, because it cannot pull. */
   pushes = false;
   /** When the peer last pulled over a connection of its own; null if it never did. */
@@ -149,6 +151,11 @@ export class Contact {
     return mayBeElsewhere(this.lastError) || this.isRejected;
   }
 
+  /** True if the last pull has reached the peer and failed all the same, as with a full disk or a deferred write. */
+  get isStuck(): boolean {
+    return this.lastError !== null && !this.isFailing;
+  }
+
   /** True if the peer itself has rejected the last pull. */
   get isRejected(): boolean {
     return this.isPaused || (this.lastError !== null && this.#pullError !== null && isRejection(this.#pullError));
@@ -175,6 +182,7 @@ export class Contact {
 
   pushEnded(outcome: Outcome<void>): void {
     this.#pushError = outcome.ok ? null : outcome.error;
+    this.isPeerFull = isDiskFault(this.#pushError?.code);
   }
 
   /** Records that part of a large batch has arrived during the peer's push. It may be the first, and take minutes. */
@@ -258,6 +266,10 @@ export class Contact {
   get #now(): number {
     return this.#context.clock.now();
   }
+}
+
+export function isDiskFault(code: ErrorCode | undefined): boolean {
+  return code === 'ERR_STORAGE' || code === 'ERR_NO_ROOM';
 }
 
 /** A simulated network has no steps, so its failures name none. */

@@ -127,6 +127,7 @@ export class Link<Op> {
   /** Records that an operator has paused or resumed the link here. */
   pauseChanged(): void {
     this.contact.pauseChanged();
+    this.#pusher.retry();
     this.schedule.peerCalled();
     this.schedule.wake();
     this.#pauseHeartbeat.update();
@@ -147,6 +148,8 @@ export class Link<Op> {
 
   /** Notifies the peer of new writes, unless it knows them. */
   notify(): void {
+    // A full peer asks again by itself, and a push to it has its own backoff.
+    if (this.contact.isPeerFull && !this.contact.pushes) return;
     this.schedule.changed(this.isCovered);
     this.#notifier.notify();
   }

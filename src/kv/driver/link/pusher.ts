@@ -9,6 +9,7 @@ import type { ImportConnection } from '../../core/ports/connections.js';
 import type { DriverContext } from '../context.js';
 import type { Contact } from './contact.js';
 import type { LinkSteps } from './ports.js';
+import { delayWhileStuck } from './rejections.js';
 
 /** The shortest interval between periodic pushes to a peer that cannot pull, in milliseconds. */
 const PUSH_MS = 5_000;
@@ -37,6 +38,8 @@ export class Pusher<Op> {
   #next: Done<void>[] | null = null;
   /** The first request of the last push that had one; null if a push has failed since. */
   #asked: { readonly request: PullRequest; readonly at: number } | null = null;
+  /** Set while the peer is reached and takes nothing: since when, and the time of the last attempt. */
+  #stuck: { readonly since: number; readonly at: number } | null = null;
   /** When the offer left that has no reply yet; null if there is none. */
   offeredAt: number | null = null;
 
@@ -56,6 +59,10 @@ export class Pusher<Op> {
   push(done: Done<void>): void {
     const { contact, clock } = this.#parts;
     if (contact.pushes && this.#next !== null) return void this.#next.push(done);
+    if (contact.pushes && this.#isBackingOff) {
+      this.#isOwed = true;
+      return done(succeed(undefined));
+    }
     // A periodic push lets the peer ask for a report.
     const mayGuess = !this.#isOwed;
     this.#isOwed = false;
@@ -69,6 +76,9 @@ export class Pusher<Op> {
         // A push that a dead connection has held up need not wait again.
         this.#pushedAt = !outcome.ok && isUnreachable(outcome.error.code) ? begunAt : clock.now();
         if (!outcome.ok) this.#asked = null;
+        const isStuck = !outcome.ok && !isUnreachable(outcome.error.code);
+        this.#stuck = isStuck ? { since: this.#stuck?.since ?? clock.now(), at: clock.now() } : null;
+        this.#isOwed ||= isStuck;
         contact.pushEnded(outcome);
         done(outcome);
         if (next.length === 0) return;
@@ -77,6 +87,16 @@ export class Pusher<Op> {
         });
       }),
     );
+  }
+
+  /** Ends the backoff. */
+  retry(): void {
+    this.#stuck = null;
+  }
+
+  get #isBackingOff(): boolean {
+    const stuck = this.#stuck;
+    return stuck !== null && Math.abs(this.#parts.clock.now() - stuck.at) < delayWhileStuck(stuck.at - stuck.since);
   }
 
   /** The periodic push, which takes the place of the peer's periodic pull. It may be put off until `pushIfOwed`. */

@@ -5,11 +5,11 @@ import type { VersionVector } from '../../core/model/version-vector.js';
 import type { PeerConnection } from '../../core/ports/connections.js';
 import { STEP_MS } from '../../core/time/time-of-day.js';
 import type { DriverContext } from '../context.js';
-import { type Contact, IDLE_PULL_MS_MAX } from './contact.js';
+import { type Contact, IDLE_PULL_MS_MAX, isDiskFault } from './contact.js';
 import type { LinkSteps } from './ports.js';
 import type { Pulls } from './pulls.js';
 import type { Pusher } from './pusher.js';
-import { delayAfterRejections, isRejection } from './rejections.js';
+import { delayAfterRejections, delayWhileStuck, isRejection } from './rejections.js';
 
 /** While stability reports are needed, the interval between pulls is at most this fraction of the idle time. */
 const REPORT_FRACTION = 1 / 5;
@@ -32,6 +32,8 @@ const UNREACHABLE_MS = 20_000;
 export const BACKOFF_MS_MAX = 30_000;
 /** The shortest interval between such attempts on behalf of waiting callers, in milliseconds. */
 const WAITED_FOR_MS = 1_000;
+/** A link that was stuck counts as cured once its pulls have worked for this long, in milliseconds. */
+const SOUND_MS = 10_000;
 /** If the peer rejects the link, that interval is this fraction of the backoff. */
 const WAITED_FOR_FRACTION = 1 / 2;
 /** A push waits this long for a delegate to pass the writes on, once it has them, and at most so long in all. */
@@ -64,6 +66,9 @@ export class Schedule<Op> {
   #sinceSyncMs = 0;
   /** How long the peer has been unreachable or has rejected the link, since it last called. A sum of timer delays. */
   #failingMs = 0;
+  /** How long pulls have reached the peer and failed, and how long none has. A full disk may let a single one succeed. */
+  #stuckMs = 0;
+  #soundMs = 0;
   /** The number of periodic pulls that the peer has rejected, since it last called or accepted one. */
   #rejections = 0;
   /** True if the replica has new writes that the peer was not known to hold at the last tick. */
@@ -151,8 +156,8 @@ export class Schedule<Op> {
   get mayAsk(): boolean {
     const { peer, steps, contact, pulls } = this.#parts;
     if (pulls.isRunning) return false;
-    if (!contact.isFailing) return true;
-    const intervalMs = Math.max(WAITED_FOR_MS, WAITED_FOR_FRACTION * this.#rejectedMs);
+    if (!contact.isFailing && this.#stuckDelayMs === 0) return true;
+    const intervalMs = Math.max(WAITED_FOR_MS, WAITED_FOR_FRACTION * this.#rejectedMs, this.#stuckDelayMs);
     // The wall clock may have been set back, so the difference may be negative.
     return Math.abs(this.#now - pulls.last.begunAt) >= intervalMs && !steps.isRetired(peer);
   }
@@ -171,14 +176,18 @@ export class Schedule<Op> {
     this.#isUnconfirmed &&= !hasAll();
     // A push confirms its arrival itself.
     const intervalMs =
-      this.#isUnconfirmed && !pusher.isPushing ? Math.min(this.#idleMs / 2, this.#intervalMs) : this.#intervalMs;
+      this.#isUnconfirmed && !pusher.isPushing && !contact.isPeerFull
+        ? Math.min(this.#idleMs / 2, this.#intervalMs)
+        : this.#intervalMs;
     // Announced writes wait for the pull from another peer only from one tick to the next, since that may be slow or silent.
     const isOverdue = pulls.announced !== null && pulls.announced === this.#announced;
     this.#announced = pulls.announced;
     if (this.#sinceSyncMs >= Math.max(isOverdue ? 0 : intervalMs, this.#backoffMs)) {
       return this.#sync(() => this.#awaitTick(periodMs), this.#isUnconfirmed || !this.#wasPushed);
     }
-    if (contact.works) pusher.pushIfOwed();
+    // The backoff of the pulls must not delay the writes that only this replica has.
+    if (contact.isStuck && contact.pushes && !hasAll()) pusher.pushSoon();
+    else if (contact.works) pusher.pushIfOwed();
     this.#awaitTick(periodMs);
   }
 
@@ -204,7 +213,11 @@ export class Schedule<Op> {
 
   /** While the link fails, the interval is a third of the time since the first failure, so a short outage ends with a short delay. */
   get #backoffMs(): number {
-    return Math.max(Math.min(this.#failingMs / 3, BACKOFF_MS_MAX), this.#rejectedMs);
+    return Math.max(Math.min(this.#failingMs / 3, BACKOFF_MS_MAX), this.#rejectedMs, this.#stuckDelayMs);
+  }
+
+  get #stuckDelayMs(): number {
+    return this.#parts.contact.isStuck ? delayWhileStuck(this.#stuckMs) : 0;
   }
 
   get #rejectedMs(): number {
@@ -231,6 +244,8 @@ export class Schedule<Op> {
       this.#sinceSyncMs += delayMs;
       this.#pushIfRelayed(delayMs);
       this.#failingMs = contact.isFailing ? this.#failingMs + delayMs : 0;
+      this.#soundMs = contact.isStuck ? 0 : this.#soundMs + delayMs;
+      this.#stuckMs = this.#soundMs < SOUND_MS ? this.#stuckMs + (contact.isStuck ? delayMs : 0) : 0;
       this.#tick(periodMs);
     });
   }
@@ -251,7 +266,7 @@ export class Schedule<Op> {
         if (wantsPush || (this.#isDelegated && isPushing)) this.pushSoon();
       } else if (isRejection(outcome.error) && !steps.isRevoked(peer)) this.#rejections += 1;
       // A replica whose disk is full cannot pull, but may have the only copy of its writes.
-      else if (outcome.error.code === 'ERR_STORAGE' && !hasAll()) pusher.pushSoon();
+      else if (isDiskFault(outcome.error.code) && !hasAll()) pusher.pushSoon();
       done();
     }, wantsPush);
   }

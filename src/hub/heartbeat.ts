@@ -2,9 +2,6 @@ import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { PING_MS, QUIET_SILENCE_MS_MAX, SILENCE_MS_MAX } from './limits.js';
 
-/** A side that does not read gets no further pongs. */
-const UNSENT_PONG_BYTES_MAX = 1_024;
-
 /**
  * Pings the other side, and terminates the connection when nothing arrives from it. It counts bytes, not pongs, because
  * on a slow link a pong waits for minutes behind a large message.
@@ -23,10 +20,6 @@ export function keepAlive(webSocket: WebSocket, socket: Socket, call: () => numb
       wholeBytes = socket.bytesRead;
     });
   }
-  // The other side tells a dead connection from a slow one by these answers. Its regular pings have no payload.
-  webSocket.on('ping', (payload) => {
-    if (payload.length > 0 && webSocket.bufferedAmount < UNSENT_PONG_BYTES_MAX) webSocket.pong(payload);
-  });
 
   const timer = setInterval(() => {
     const current = call();

@@ -100,9 +100,9 @@ export function webProbeOf(address: Address, isSecure: boolean, proxy: HttpProxy
   };
 }
 
-/** Names the step at which a request to a web server has failed, from an error of `dial`, `fetch` or `ws`. */
+/** Names the step at which a request to a web server has failed, from an error of `dial`, `dialedFetch` or `ws`. */
 export function webFailureOf(thrown: unknown): { readonly step: Step; readonly why: string; readonly advice: string } {
-  // The `fetch` of Node.js has the reason in the cause.
+  // An aborted request has the reason in the cause.
   const cause = isError(thrown) && !(thrown instanceof BaristaError) ? (thrown.cause ?? thrown) : thrown;
   const step = StepError.stepOf(cause) ?? stepOfSystemError(cause);
   const why = cause instanceof DialError ? cause.why : tlsReasonOf(cause) || systemCodeOf(cause);
@@ -110,11 +110,10 @@ export function webFailureOf(thrown: unknown): { readonly step: Step; readonly w
 }
 
 function stepOfSystemError(cause: unknown): Step {
-  const [code, syscall] = [systemCodeOf(cause), isError(cause) && 'syscall' in cause ? cause.syscall : null];
+  const syscall = isError(cause) && 'syscall' in cause ? cause.syscall : null;
   if (OF_HANDSHAKES.has(cause as object)) return 'tls';
   if (syscall === 'getaddrinfo') return 'lookup';
-  if (syscall === 'connect' || cause instanceof AggregateError || code === 'UND_ERR_CONNECT_TIMEOUT')
-    return 'connection';
+  if (syscall === 'connect' || cause instanceof AggregateError) return 'connection';
   return /certificate|SSL routines|TLS/i.test(messageOf(cause)) ? 'tls' : 'transfer';
 }
 
@@ -146,7 +145,10 @@ function agentOf(isSecure: boolean, proxy: HttpProxy | undefined): http.Agent {
   return isSecure ? agents.secure : agents.plain;
 }
 
-/** A `fetch` that connects with `dial`. It follows no redirect. */
+/**
+ * A `fetch` that connects with `dial`, and follows no redirect. It speaks HTTP/1.1, where an aborted request closes its
+ * connection. The global `fetch` may speak HTTP/2, and would send each retry into the same dead connection.
+ */
 export async function dialedFetch(
   url: URL,
   { method, headers, body, signal }: HttpRequest,

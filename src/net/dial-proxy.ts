@@ -1,4 +1,4 @@
-import { type IncomingMessage, request, STATUS_CODES } from 'node:http';
+import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';
 import { type Address, formatAddress } from '../base/address.js';
@@ -20,6 +20,9 @@ export interface Attempt extends Pick<TcpOptions, 'isBudgeted' | 'onStep'> {
   readonly name: Address;
   readonly signal: AbortSignal;
 }
+
+/** The limit on a proxy's replies to one CONNECT, with the interim ones. */
+const REPLY_BYTES_MAX = 16_384;
 
 export const CERTIFICATE_ADVICE =
   'Check whether this network has a login page or a filter. To trust a private CA, set NODE_EXTRA_CA_CERTS to its file.';
@@ -85,20 +88,45 @@ async function throughProxy(to: Address, proxy: HttpProxy, attempt: Attempt): Pr
     });
 
   const path = formatAddress({ ...to, host: serverNameOf(to.host) || to.host });
-  const headers = { host: path, connection: 'keep-alive', ...proxy.headers() };
-  let timer: NodeJS.Timeout | undefined;
-  const { statusCode = 0 } = await new Promise<IncomingMessage>((resolve, reject) => {
-    timer = setTimeout(
-      () => reject(failure(`did not answer within ${LOOKUP_MS_MAX / 1_000} s`)),
-      LOOKUP_MS_MAX,
-    ).unref();
-    request({ method: 'CONNECT', path, headers, createConnection: () => socket })
-      .on('error', (cause) => reject(failure(`opened no tunnel: ${messageOf(cause)}`, { cause })))
-      .on('connect', resolve)
-      .end();
-  }).finally(() => clearTimeout(timer));
+  const fields = Object.entries({ host: path, connection: 'keep-alive', ...proxy.headers() });
+  socket.write(`CONNECT ${path} HTTP/1.1\r\n${fields.map(([name, value]) => `${name}: ${value}\r\n`).join('')}\r\n`);
+  const statusCode = await finalStatus(socket, failure);
   if (statusCode >= 200 && statusCode < 300) return socket;
   throw failure(`answered ${statusText(statusCode)}`, { advice: adviceForStatus(statusCode, to) });
+}
+
+/**
+ * Reads the replies to CONNECT up to the final one, and leaves the rest in the socket. The HTTP client of Node.js takes an
+ * interim reply for the result (RFC 9110, section 15.2), and judges the length headers, which a tunnel has to ignore (9.3.6).
+ */
+function finalStatus(socket: Socket, failure: (why: string, details?: object) => DialError): Promise<number> {
+  return new Promise((resolve, reject) => {
+    let text = '';
+    let bytes = 0;
+    const end = (result: number | DialError): void => {
+      clearTimeout(timer);
+      socket.off('readable', read).off('close', closed).off('end', closed).off('error', failed);
+      if (typeof result === 'number') resolve(result);
+      else reject(result);
+    };
+    const failed = (cause: unknown): void => end(failure(`opened no tunnel: ${messageOf(cause)}`, { cause }));
+    const closed = (): void => failed(new Error('it closed the connection'));
+    const read = (): void => {
+      for (let byte: Buffer | null = socket.read(1); byte !== null; byte = socket.read(1)) {
+        text += byte.toString('latin1');
+        if (++bytes > REPLY_BYTES_MAX) return failed(new Error(`its reply exceeds ${REPLY_BYTES_MAX} bytes`));
+        if (!'HTTP/'.startsWith(text.slice(0, 5))) return failed(new Error('its reply is not HTTP'));
+        if (!text.endsWith('\n\r\n') && !text.endsWith('\n\n')) continue;
+        const status = Number(/^HTTP\/\d\.\d +(\d{3})\s/.exec(text)?.[1] ?? 0);
+        if (status === 0) return failed(new Error('its reply is not HTTP'));
+        if (status >= 200) return end(status);
+        text = '';
+      }
+    };
+    const late = (): void => end(failure(`did not answer within ${LOOKUP_MS_MAX / 1_000} s`));
+    const timer = setTimeout(late, LOOKUP_MS_MAX).unref();
+    socket.on('readable', read).on('close', closed).on('end', closed).on('error', failed);
+  });
 }
 
 function adviceForStatus(status: number, { port }: Address): string {

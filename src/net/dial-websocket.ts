@@ -5,6 +5,7 @@ import { StepError } from '../base/step-error.js';
 import { carrierOf } from './carrier.js';
 import { connector, webProbeOf } from './dial-http.js';
 import { FRAGMENT_BYTES } from './limits.js';
+import { answerPings } from './pongs.js';
 import type { HttpProxy } from './proxy.js';
 import { Cuts, SilenceWatch } from './silence-watch.js';
 
@@ -14,7 +15,7 @@ export interface WebSocketRoute {
   readonly cuts: Cuts;
 }
 
-/** The payloads of pings. A hub's worker answers only pings that have one. */
+/** The payloads of pings, which tell their answers apart. */
 const PROGRESS = Buffer.from('p');
 const SILENCE = Buffer.from('s');
 
@@ -42,7 +43,8 @@ export class DialedWebSocket extends WebSocket {
     const target = new URL(url);
     const isSecure = target.protocol === 'wss:';
     const createConnection = connector(isSecure, closed.signal, proxy);
-    super(url, [...protocols], { ...options, createConnection: createConnection as never });
+    super(url, [...protocols], { ...options, autoPong: false, createConnection: createConnection as never });
+    answerPings(this);
     this.#cuts = cuts;
     this.#watch = new SilenceWatch(
       {

@@ -1,13 +1,18 @@
 import { Duplex } from 'node:stream';
 import type { WebSocket } from 'ws';
 import { LINK_MESSAGE_BYTES_MAX, SLOW_RECORD_BYTES_MAX } from './limits.js';
+import { answerPings } from './pongs.js';
 
 /** The last segment of the path, and the subprotocol, of a WebSocket that carries the main port's protocol. */
 export const LINK_PATH = '/link';
 export const LINK_SUBPROTOCOL = 'barista-link.1';
 
 /** The options of both ends. The content is encrypted, so it cannot be compressed. */
-export const LINK_SOCKET_OPTIONS = { maxPayload: LINK_MESSAGE_BYTES_MAX, perMessageDeflate: false } as const;
+export const LINK_SOCKET_OPTIONS = {
+  maxPayload: LINK_MESSAGE_BYTES_MAX,
+  perMessageDeflate: false,
+  autoPong: false,
+} as const;
 
 /** A message holds one small TLS record with its header. Only whole messages are delivered, so larger ones would look like a stall. */
 const MESSAGE_BYTES = SLOW_RECORD_BYTES_MAX + 32;
@@ -21,6 +26,7 @@ export class LinkStream extends Duplex {
     super({ allowHalfOpen: false });
     this.#webSocket = webSocket;
     this.#onTraffic = onTraffic;
+    answerPings(webSocket);
     webSocket
       .on('message', (bytes: Buffer) => {
         onTraffic?.();

@@ -196,6 +196,7 @@ async function openWeb(
       attachments,
       hasCertificates: certificates !== null,
       isInMemory: options.dataDir === null,
+      proxy: options.proxy,
       clock: environment.clock,
       timers: environment.timers,
       log: options.log,

@@ -13,7 +13,6 @@ import { HubLink } from '../../src/hub/site/link.js';
 import { dialedFetch } from '../../src/net/dial-http.js';
 import { DialedWebSocket } from '../../src/net/dial-websocket.js';
 import { DialedSocket } from '../../src/net/dialed-socket.js';
-import { fetchFromAnyAddress } from '../../src/net/fetch.js';
 import { fetchKeySet } from '../../src/server/web/key-sets.js';
 import { deviceAt, httpServer, webReplica } from '../server/web/site.js';
 import { TestAuthority } from './tls/certificates.js';
@@ -107,8 +106,8 @@ test('an attempt that gets no answer ends with its timeout, or when it is cancel
   const cancelled = new DialedWebSocket('ws://localhost:1', [], {}).on('error', () => undefined);
   cancelled.terminate();
   await expect.poll(() => cancelled.readyState).toBe(WebSocket.CLOSED);
-  const fetched = fetchFromAnyAddress('http://localhost:2', { signal: AbortSignal.timeout(50) }, true);
-  await expect(fetched).rejects.toMatchObject({ name: 'TimeoutError' });
+  const fetched = dialedFetch(new URL('http://localhost:2'), { signal: AbortSignal.timeout(50) });
+  await expect(fetched).rejects.toSatisfy((error) => (error.cause ?? error).name === 'TimeoutError');
 });
 
 test('a server that does not answer the upgrade is timed out', async () => {
@@ -149,12 +148,4 @@ test('the certificate and the name of a server are verified', async () => {
     undefined,
     'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
   ]);
-});
-
-test("the program's own fetch is used where it works, so that its proxy applies", async () => {
-  vi.spyOn(globalThis, 'fetch').mockImplementation(async () => new Response('by proxy'));
-  for (const isRepeatable of [true, false]) {
-    const response = await fetchFromAnyAddress('http://localhost:3', { signal: signal() }, isRepeatable);
-    expect(await response.text()).toBe('by proxy');
-  }
 });

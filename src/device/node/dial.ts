@@ -2,7 +2,6 @@ import type { BaristaError } from '../../base/errors.js';
 import { describeStepFailure, StepError } from '../../base/step-error.js';
 import { dialedFetch, type HttpRequest, webFailureOf } from '../../net/dial-http.js';
 import { DialedWebSocket } from '../../net/dial-websocket.js';
-import { fetchFromAnyAddress } from '../../net/fetch.js';
 import { LARGE_REQUEST_BYTES_MIN, LOOKUP_MS_MAX } from '../../net/limits.js';
 import { isLookupSlow } from '../../net/lookup.js';
 import type { HttpProxy } from '../../net/proxy.js';
@@ -53,12 +52,11 @@ class Owed {
   }
 }
 
-/** Returns the HTTP client of a device. A polling channel begins with `open`, which may be repeated: an unused channel expires. */
+/** Returns the HTTP client of a device. */
 export function fetchThrough(proxy: HttpProxy | undefined): (url: string, init: HttpRequest) => Promise<Response> {
   return async (url, init) => {
     try {
-      if (proxy !== undefined) return await dialedFetch(new URL(url), init, proxy);
-      return await fetchFromAnyAddress(url, init, url.endsWith('/open'));
+      return await dialedFetch(new URL(url), init, proxy);
     } catch (cause) {
       if (init.signal.aborted) throw cause;
       const { step, why, advice } = webFailureOf(cause);

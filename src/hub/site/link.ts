@@ -191,7 +191,6 @@ export class HubLink implements HubCalls {
         handshakeTimeout: SILENCE_MS_MAX,
         maxPayload: MESSAGE_BYTES_MAX,
         perMessageDeflate: false,
-        autoPong: false,
         cert,
         key,
         ...(this.#trusted === null

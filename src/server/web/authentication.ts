@@ -2,6 +2,7 @@ import { BaristaError, messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import type { Clock } from '../../base/time.js';
 import { isUserName, outermost } from '../../device/protocol/values.js';
+import type { HttpProxy } from '../../net/proxy.js';
 import type { Credentials, DevicePermissions, WebAccessOptions } from './api.js';
 import { withinTime } from './hooks.js';
 import type { WebGrant } from './http.js';
@@ -13,10 +14,15 @@ export type Authenticate = (credentials: Credentials) => Promise<WebGrant>;
 const EVERYTHING = [''];
 const NO_CLAIMS = Object.freeze({});
 
-export async function authenticatorOf(options: WebAccessOptions, log: Log, clock: Clock): Promise<Authenticate> {
+export async function authenticatorOf(
+  options: WebAccessOptions,
+  log: Log,
+  clock: Clock,
+  proxy?: HttpProxy,
+): Promise<Authenticate> {
   const { jwt, authorize, hookTimeoutMs = HOOK_MS_DEFAULT } = options;
   if (jwt !== undefined) {
-    const verify = (await import('./jwt.js')).tokenVerifier(jwt, log, clock);
+    const verify = (await import('./jwt.js')).tokenVerifier(jwt, log, clock, proxy);
     return ({ token }) => verify(token);
   }
   const late = (): Error => new Error(`it took longer than ${hookTimeoutMs} ms`);

@@ -12,6 +12,7 @@ import { BaristaError, messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import type { Clock } from '../../base/time.js';
 import { isUserName, outermost } from '../../device/protocol/values.js';
+import type { HttpProxy } from '../../net/proxy.js';
 import { systemClock } from '../../net/system.js';
 import type { JwtOptions } from './api.js';
 import type { WebGrant } from './http.js';
@@ -46,13 +47,14 @@ export function tokenVerifier(
   options: JwtOptions,
   log: Log,
   clock: Clock = systemClock,
+  proxy?: HttpProxy,
 ): (token: string | undefined) => Promise<WebGrant> {
   const { issuer, audience, clockToleranceMs = CLOCK_TOLERANCE_MS_DEFAULT } = options;
   const [read = [], write = []] = [options.read, options.write].map((templates) => templates?.map(parseTemplate));
   if (read.length + write.length === 0) {
     throw wrong('tokens would grant nothing: add a template such as "user/{sub}/" (--web-write, or jwt.write)');
   }
-  const { algorithms, keyFor } = keysOf(options, log);
+  const { algorithms, keyFor } = keysOf(options, log, proxy);
   const checks = {
     algorithms,
     clockTolerance: clockToleranceMs / 1_000,
@@ -96,11 +98,11 @@ function reasonOf(thrown: unknown, algorithms: readonly string[]): string {
   return 'the token is not a valid JSON Web Token';
 }
 
-function keysOf({ secret, publicKey, jwksUrl }: JwtOptions, log: Log): Keys {
+function keysOf({ secret, publicKey, jwksUrl }: JwtOptions, log: Log, proxy?: HttpProxy): Keys {
   if ([secret, publicKey, jwksUrl].filter((source) => source !== undefined).length !== 1) {
     throw wrong('tokens need exactly one of a secret, a public key and the URL of a JWK set');
   }
-  if (jwksUrl !== undefined) return { algorithms: ASYMMETRIC, keyFor: remoteKeys(jwksUrl, log) };
+  if (jwksUrl !== undefined) return { algorithms: ASYMMETRIC, keyFor: remoteKeys(jwksUrl, log, proxy) };
   if (publicKey !== undefined) return publicKeys(readKeyText(publicKey, 'the public key for tokens'));
   const bytes = Buffer.from(secret ?? '');
   if (bytes.includes('-----BEGIN ')) throw wrong('the secret for tokens is a PEM key; specify it as the public key');
@@ -134,7 +136,7 @@ function publicKeys(text: string): Keys {
 }
 
 /** While the issuer is unreachable, the last fetched keys stay in use. */
-function remoteKeys(address: string, log: Log): JWTVerifyGetKey {
+function remoteKeys(address: string, log: Log, proxy?: HttpProxy): JWTVerifyGetKey {
   const url = URL.canParse(address) ? new URL(address) : null;
   if (url === null || !isSafeForKeys(url)) {
     throw wrong('the URL of the JWK set must begin with https://, or with http://localhost');
@@ -144,16 +146,23 @@ function remoteKeys(address: string, log: Log): JWTVerifyGetKey {
     timeoutDuration: JWKS_TIMEOUT_MS,
     cacheMaxAge: JWKS_CACHE_MS,
     cooldownDuration: JWKS_PAUSE_MS,
-    [customFetch]: fetchKeySet,
+    [customFetch]: (at, init) => fetchKeySet(at, init, proxy),
   });
   let pausedUntil = 0;
   return async (header, token) => {
     if (performance.now() >= pausedUntil || remote.jwks() === undefined) {
+      const mayFetch = !remote.coolingDown;
       try {
         const key = await remote(header, token);
         pausedUntil = 0;
         return key;
       } catch (thrown) {
+        // The issuer may have published the key since the last fetch. A refusal would log its user out.
+        if (thrown instanceof errors.JWKSNoMatchingKey && !mayFetch)
+          throw new BaristaError(
+            'ERR_CONN',
+            "the token's key is unknown, and the server cannot fetch the keys again yet",
+          );
         if (thrown instanceof errors.JWKSNoMatchingKey || thrown instanceof errors.JWKSMultipleMatchingKeys)
           throw thrown;
         pausedUntil = performance.now() + JWKS_PAUSE_MS;

@@ -1,7 +1,8 @@
 import { createPublicKey } from 'node:crypto';
 import type { JSONWebKeySet } from 'jose';
-import type { HttpRequest } from '../../net/dial-http.js';
-import { fetchFromAnyAddress } from '../../net/fetch.js';
+import { parseLimited } from '../../base/json-scanner.js';
+import { dialedFetch, type HttpRequest } from '../../net/dial-http.js';
+import type { HttpProxy } from '../../net/proxy.js';
 import { JWKS_REDIRECTS_MAX, KEY_FILE_BYTES_MAX } from './limits.js';
 
 const REDIRECTS = [301, 302, 303, 307, 308];
@@ -22,10 +23,10 @@ export function keySetOf(json: unknown): JSONWebKeySet | null {
 }
 
 /** Fetches an issuer's keys as a JWK set. It follows redirects, but never from HTTPS to HTTP. */
-export async function fetchKeySet(address: string, init: HttpRequest): Promise<Response> {
+export async function fetchKeySet(address: string, init: HttpRequest, proxy?: HttpProxy): Promise<Response> {
   let url = new URL(address);
   for (let redirects = 0; redirects <= JWKS_REDIRECTS_MAX; redirects++) {
-    const response = await fetchFromAnyAddress(url, { ...init, redirect: 'manual' }, true);
+    const response = await dialedFetch(url, init, proxy);
     if (response.status === 200) return Response.json(await keySetIn(response));
     await response.body?.cancel();
     const location = REDIRECTS.includes(response.status) ? response.headers.get('location') : null;
@@ -48,7 +49,7 @@ async function keySetIn(response: Response): Promise<JSONWebKeySet> {
     chunks.push(chunk);
   }
   const text = Buffer.concat(chunks).toString();
-  const json: unknown = text.trimStart().startsWith('{') ? JSON.parse(text) : null;
+  const json: unknown = text.trimStart().startsWith('{') ? parseLimited(text) : null;
   const set = keySetOf(json);
   if (set !== null) return set;
   const named = (json as { readonly jwks_uri?: unknown } | null)?.jwks_uri;

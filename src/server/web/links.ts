@@ -13,8 +13,6 @@ const UPGRADER = new WebSocketServer({
   ...LINK_SOCKET_OPTIONS,
   noServer: true,
   clientTracking: false,
-  // Replies to pings would queue up without a limit for a caller that reads nothing.
-  autoPong: false,
   handleProtocols: () => LINK_SUBPROTOCOL,
 });
 
@@ -29,9 +27,6 @@ export function upgradeToLink(request: IncomingMessage, socket: Duplex, head: Bu
   UPGRADER.handleUpgrade(request, socket, head, (webSocket) => {
     // An unsolicited pong keeps a reverse proxy from closing an idle link, and needs no reply.
     const idle = setInterval(() => webSocket.pong(), LINK_IDLE_MS).unref();
-    webSocket.on('ping', (data) => {
-      if (webSocket.bufferedAmount === 0) webSocket.pong(data);
-    });
     const stream = new LinkStream(webSocket, () => idle.refresh());
     stream.once('close', () => clearInterval(idle));
     noteCarrier(stream, request.socket);

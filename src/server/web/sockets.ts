@@ -4,6 +4,7 @@ import { type WebSocket, WebSocketServer } from 'ws';
 import { MESSAGE_BYTES_MAX } from '../../device/protocol/limits.js';
 import { PACKED, Packing } from '../../device/protocol/packing.js';
 import { malformed } from '../../device/service/parse.js';
+import { answerPings } from '../../net/pongs.js';
 import { ZLIB_DEFLATE } from '../../net/zlib-deflate.js';
 import { Connection, type Connections, type Transport } from './connections.js';
 import { LINGER_MS } from './limits.js';
@@ -15,6 +16,7 @@ const UPGRADER = new WebSocketServer({
   clientTracking: false,
   perMessageDeflate: false,
   maxPayload: MESSAGE_BYTES_MAX,
+  autoPong: false,
 });
 
 /** Completes the WebSocket handshake of a device. */
@@ -52,6 +54,7 @@ class SocketTransport implements Transport {
       else connection.fail(malformed('the message is binary, not text'));
       this.#account();
     });
+    answerPings(socket);
     // The library has sent a close frame with the reason, such as 1009 for an oversized message.
     socket.on('error', ({ message }) => connection.fail(malformed(message)));
     socket.on('close', () => {

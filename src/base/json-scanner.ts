@@ -2,7 +2,7 @@
  * Scans JSON text without parsing it. `JSON.parse` and `JSON.stringify` would round long numbers, reorder numeric field
  * names and drop repeated ones.
  *
- * The caller must have validated the text: an unterminated string is scanned for ever. The results of merge procedures
+ * Except for `parseLimited`, the caller must have validated the text: an unterminated string is scanned for ever. The results of merge procedures
  * depend on these functions, so all releases must find the same positions.
  *
  * These readers of JSON have other needs, and scan for themselves:
@@ -13,6 +13,9 @@
  * - `console/page/json-layout.ts` also lays out values that are not JSON.
  * - `console/page/json-sections.ts` reads the lines and indentation of a known layout.
  */
+
+/** The deepest nesting that is parsed. `JSON.parse` has no limit, and needs about 100 bytes for each level. */
+export const NESTING_MAX = 1_000;
 
 const SPACE = 0x20;
 const QUOTE = 0x22;
@@ -89,6 +92,29 @@ export function depthOf(json: string): number {
     at = unit === QUOTE ? endOfString(json, at) : at + 1;
   }
   return deepest;
+}
+
+/** `JSON.parse` for text from outside. Throws a SyntaxError, before it builds anything, if the text is nested too deeply. */
+export function parseLimited(text: string): unknown {
+  let depth = 0;
+  for (let at = 0; at < text.length && text.length > NESTING_MAX; at++) {
+    const unit = text.charCodeAt(at);
+    if (unit === QUOTE) at = closingQuote(text, at);
+    else if (isClosing(unit)) depth--;
+    else if (isOpening(unit) && ++depth > NESTING_MAX)
+      throw new SyntaxError(`nested deeper than ${NESTING_MAX} levels`);
+  }
+  return JSON.parse(text);
+}
+
+/** The length of the text if the string never ends. Strings are most of a large message, and `indexOf` skips them fastest. */
+function closingQuote(text: string, open: number): number {
+  for (let at = text.indexOf('"', open + 1); at >= 0; at = text.indexOf('"', at + 1)) {
+    let escapes = 0;
+    while (text.charCodeAt(at - escapes - 1) === BACKSLASH) escapes++;
+    if (escapes % 2 === 0) return at;
+  }
+  return text.length;
 }
 
 /** The end of a number, or of true, false or null. */

@@ -1,4 +1,5 @@
-import { compactJson } from '../base/json-scanner.js';
+import { messageOf } from '../base/errors.js';
+import { compactJson, parseLimited } from '../base/json-scanner.js';
 import { memberValue } from '../kv/machine/json-text.js';
 import { badLine, type Entry, entryFrom } from './entry.js';
 import type { CsvForm } from './entry-csv.js';
@@ -40,11 +41,11 @@ class JsonLine {
   constructor(number: number, source: string) {
     let parsed: unknown;
     try {
-      parsed = JSON.parse(source);
+      parsed = parseLimited(source);
     } catch (thrown) {
       throw badLine(
         number,
-        'it is not valid JSON',
+        messageOf(thrown).startsWith('nested') ? `it is ${messageOf(thrown)}` : 'it is not valid JSON',
         /^\s*(\[|\{\s*$)/.test(source) ? OF_SEVERAL_LINES : EXAMPLE,
         thrown,
       );

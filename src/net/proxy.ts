@@ -55,7 +55,7 @@ export class HttpProxy {
   }
 }
 
-/** Returns the option `proxy` for display. */
+/** Returns the URL of a proxy or a hub for display. */
 export function withoutPassword(option: string): string {
   return option.replace(/^([a-z\d+]+:\/\/)?.*@/is, '$1***@');
 }

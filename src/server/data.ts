@@ -9,6 +9,7 @@ import type { TieBreak } from '../kv/core/model/write.js';
 import type { LinkStore } from '../kv/core/ports/connections.js';
 import type { FlushedStorage } from '../kv/core/ports/storage.js';
 import type { ClockKind } from '../kv/core/time/clock.js';
+import type { ThrottleStore } from '../kv/driver/link-limits.js';
 import { type KvOperation, kvOperationCodec } from '../kv/machine/kv.js';
 import { MemoryStorage } from '../kv/storage/memory.js';
 import { systemClock } from '../net/system.js';
@@ -45,6 +46,8 @@ export interface DataOptions {
 export interface Data {
   readonly storage: FlushedStorage<KvOperation>;
   readonly links: LinkStore;
+  /** Keeps the throttles of simulated storage, which has no directory. */
+  readonly throttles?: ThrottleStore;
   /** True if the data is lost when the replica stops. Simulated storage outlasts that. */
   readonly isInMemory?: true;
   /** The incarnation that the data took when it was last opened with `newIncarnation`; absent if it never was. */

@@ -3,6 +3,7 @@ import { BaristaError } from '../base/errors.js';
 import type { ReplicaId } from '../base/ids.js';
 import { succeed } from '../base/outcome.js';
 import { Queries } from '../client/query/queries.js';
+import type { ThrottleRequest } from '../kv/core/messages/admin.js';
 import type { StoredLinks } from '../kv/core/ports/connections.js';
 import type { ReplicaOptions } from '../server/assembly/options.js';
 import { MemoryFiles } from '../server/attachments/files.js';
@@ -221,9 +222,16 @@ export class ReplicaNode {
     const save = (links: StoredLinks): void => {
       this.#links = links;
     };
+    let throttles: readonly ThrottleRequest[] = [];
     this.#data ??= {
       ...dataInMemory(this.id, this.#nextNumber()),
       links: { load: () => this.#links, save },
+      throttles: {
+        load: () => throttles,
+        save: (saved) => {
+          throttles = saved;
+        },
+      },
       beginRun: () => this.#nextNumber(),
     };
     return this.#data;

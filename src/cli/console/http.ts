@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
+import { parseLimited } from '../../base/json-scanner.js';
 import { OriginPolicy } from '../../server/web/origins.js';
 import { type Answers, answer, isCallName } from './answers.js';
 import { failureOf } from './failure.js';
@@ -118,7 +119,7 @@ async function bodyOf(request: IncomingMessage, bytesMax: number): Promise<objec
   }
   if (bytes > bytesMax) throw new BaristaError('ERR_OPTION', `the request is larger than ${bytesMax} bytes`);
   try {
-    return Object(JSON.parse(Buffer.concat(chunks).toString()));
+    return Object(parseLimited(Buffer.concat(chunks).toString()));
   } catch (cause) {
     throw new BaristaError('ERR_OPTION', 'the request is not JSON', { cause });
   }

@@ -1,4 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
+import { parseLimited } from '../../base/json-scanner.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
 import { backoffMs } from '../../base/retry/backoff.js';
@@ -237,7 +238,7 @@ export class Link {
   #receive(text: string): void {
     let message: ServerMessage;
     try {
-      message = JSON.parse(text) as ServerMessage;
+      message = parseLimited(text) as ServerMessage;
       if (typeof message.type !== 'string') throw new TypeError();
     } catch {
       const advice = 'Check that the address is the web port of a Barista server.';

@@ -1,4 +1,4 @@
-import { tokensOf } from '../../base/json-scanner.js';
+import { parseLimited, tokensOf } from '../../base/json-scanner.js';
 import { JSON_DEPTH_MAX } from '../limits.js';
 
 /** Rejects most other text before `JSON.parse`, whose exceptions are slow. */
@@ -15,7 +15,7 @@ const NUMBER_LENGTH_MAX = 1_000;
 export function isStorableJson(text: string): boolean {
   if (!LOOKS_LIKE_JSON.test(text)) return false;
   try {
-    JSON.parse(text);
+    parseLimited(text);
   } catch {
     return false;
   }

@@ -2,6 +2,7 @@ import { BLOCK_BYTES, Hasher } from '../../attachments/hashing.js';
 import { Pace } from '../../attachments/pace.js';
 import { isContent } from '../../attachments/reference.js';
 import { BaristaError } from '../../base/errors.js';
+import { parseLimited } from '../../base/json-scanner.js';
 import { quoted } from '../../base/printable.js';
 import { type Bundle, readSection } from '../../client/bundle/bundle.js';
 import type { AttachmentName, ReadAttachmentRequest } from '../../kv/core/messages/attachment.js';
@@ -136,7 +137,7 @@ export async function readAttachments(
 
 function entryOf(line: string): Entry {
   try {
-    const { key, hash, size, content } = JSON.parse(line) as Entry;
+    const { key, hash, size, content } = parseLimited(line) as Entry;
     const isValid = typeof key === 'string' && ['follows', 'earlier', 'missing'].includes(content);
     if (isValid && isContent({ hash, size })) return { key, hash, size, content };
   } catch {

@@ -1,4 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
+import { parseLimited } from '../../base/json-scanner.js';
 import { printable } from '../../base/printable.js';
 import { type Bundle, readSection } from '../../client/bundle/bundle.js';
 import type { Section } from '../../client/bundle/section-index.js';
@@ -36,7 +37,7 @@ export interface Defect {
 export async function readDefects(bundle: Bundle): Promise<readonly Defect[]> {
   if (!bundle.sections.has(DEFECTS_SECTION)) return [];
   return decode(bundle, DEFECTS_SECTION, DEFECTS_BYTES_MAX, (bytes) =>
-    (JSON.parse(bytes.toString()) as readonly Defect[]).map(({ kind, what }) => {
+    (parseLimited(bytes.toString()) as readonly Defect[]).map(({ kind, what }) => {
       if (['omitted', 'damaged', 'stale'].includes(kind) && typeof what === 'string') return { kind, what };
       throw new TypeError('a field is invalid');
     }),
@@ -117,7 +118,7 @@ function parseManifest(bytes: Buffer): GroupManifest {
     postgres,
     generation = 0,
     ancestors = [],
-  } = JSON.parse(bytes.toString()) as GroupManifest;
+  } = parseLimited(bytes.toString()) as GroupManifest;
   const isValid = typeof name === 'string' && typeof id === 'string' && Number.isSafeInteger(index) && index >= 0;
   if (!isValid || !Object.hasOwn(ELECTION_POLICIES, order)) throw new TypeError('a field is missing');
   if (postgres !== undefined && !POSTGRES_OUTCOMES.includes(postgres)) throw new TypeError('a field is invalid');

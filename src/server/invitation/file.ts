@@ -2,6 +2,7 @@ import { createHash, type KeyObject, type X509Certificate } from 'node:crypto';
 import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
+import { parseLimited } from '../../base/json-scanner.js';
 import type { ClusterTerms } from '../../kv/core/messages/messages.js';
 import { isRoot, issuersOf } from '../../net/tls/chain.js';
 import { FILE_BYTES_MAX, isPem, pemOf } from '../../net/tls/credentials.js';
@@ -63,7 +64,7 @@ export function readInvitation(source: string): Invitation & { readonly cert: st
   const json = block.subarray(DIGEST_BYTES);
   const credentials = verifiedIn(file, json, block.subarray(0, DIGEST_BYTES));
   if (credentials === null) throw invalid(`the invitation in ${where} is damaged or incomplete`);
-  const { format, settings, peers, records } = JSON.parse(json.toString()) as Content;
+  const { format, settings, peers, records } = parseLimited(json.toString()) as Content;
   if (format !== FORMAT) {
     const message = `the invitation in ${where} has format ${format}, and this version reads format ${FORMAT}`;
     throw new BaristaError('ERR_OPTION', message, { advice: 'Upgrade Barista on this machine.' });

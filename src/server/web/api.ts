@@ -31,7 +31,7 @@ export interface DecodedValue {
   readonly bytes: Uint8Array;
   /** Undefined if the bytes are not UTF-8. */
   readonly text: string | undefined;
-  /** Undefined if the text is not JSON. */
+  /** Undefined if the text is not JSON, or has more than 1,000 levels. */
   // biome-ignore lint/suspicious/noExplicitAny: as JSON.parse
   readonly json: any;
 }

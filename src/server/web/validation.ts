@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { textOf } from '../../base/byte-codec.js';
 import { BaristaError, messageOf } from '../../base/errors.js';
+import { parseLimited } from '../../base/json-scanner.js';
 import type { Log } from '../../base/log.js';
 import { type Done, fail, isRefused, succeed } from '../../base/outcome.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
@@ -123,7 +124,7 @@ function decoded(bytes: Uint8Array | undefined): DecodedValue | undefined {
 
 function jsonOf(text: string | null): unknown {
   try {
-    return JSON.parse(text ?? '');
+    return parseLimited(text ?? '');
   } catch {
     return undefined;
   }

@@ -272,7 +272,8 @@ function reasonOf(thrown: unknown): Promise<unknown> {
 
 /** Synchronously closes a table with no commit in flight, so that the same file can be reopened. */
 export function closeSynchronously(root: RootDatabase): void {
-  // Otherwise `close` first awaits long-finished commits, and nothing could be read meanwhile.
+  // Otherwise `close` first awaits long-finished commits, and nothing could be read meanwhile. The method is private, so
+  // package.json pins the library's version.
   Object.assign(root, { _endWrites: undefined });
   void root.close();
 }

@@ -23,6 +23,8 @@ const BURSTS = { share: 0.4, samples: 16, delayMsMax: 500 };
 /** The target grows by this multiple of the jitter, up to a limit. A busy machine or a radio link delays pieces without a queue. */
 const JITTER = { factor: 6, msMax: 70, samples: 16 };
 const FEW_PIECES = 3;
+/** A transfer that has lost all but this part of its rate checks early whether its path has become longer. */
+const SLOWED_PART = 1 / 2;
 /** A further piece is sent once this part of it fits into the window. */
 const FITTING_PART = 0.8;
 /** The part of a round trip over which the pieces of a window are sent. */
@@ -75,6 +77,8 @@ export class Flow {
   #bunched = 0;
   /** The mean time by which a piece arrives later than the rate explains, in milliseconds. */
   #jitterMs = 0;
+  /** The highest rate since the last probe. */
+  #peakPerMs = 0;
   #gain = GAIN_MAX;
   #gainedAt = 0;
   #isGrowing = true;
@@ -139,6 +143,7 @@ export class Flow {
     if (this.#isProbing && this.#flight.size === 0) {
       this.#isProbing = false;
       this.#base.beginPeriod(now);
+      this.#peakPerMs = 0;
     }
     if (this.#flight.size === 0) this.#deliveredAtPause = this.#delivered;
     this.#flight.set(piece, this.#delivered);
@@ -175,7 +180,9 @@ export class Flow {
     const ownMs = Math.max(PIECE_MS, isInFirstWindow ? (2 * bytes * this.#base.ms) / this.#window : 0);
     const isUnqueued = tookMs < this.#base.ms + this.#targetMs + ownMs;
     this.#adjust(now, isUnqueued && (isInFirstWindow || 2 * flight < this.#window));
-    this.#isProbing ||= this.#base.isDue(now);
+    const rate = this.bytesPerMs;
+    this.#peakPerMs = Math.max(this.#peakPerMs, rate);
+    this.#isProbing ||= this.#base.isDue(now, !isUnqueued && rate < SLOWED_PART * this.#peakPerMs);
   }
 
   /** Forgets a piece that was refused, or whose reply is no longer awaited. */

@@ -98,7 +98,11 @@ export class UnsentNotice {
     const failing = links.flatMap(({ peer, contact: { lastError } }) =>
       lastError === null ? [] : [{ peer, lastError }],
     );
-    const isStuck = this.#stuck?.progress === this.#progressOf(core, unsent) && now - this.#stuck.since >= STUCK_MS;
+    const full = links.find(({ contact }) => contact.isPeerFull);
+    if (full !== undefined && links.every(({ contact }) => contact.isPeerFull || contact.lastError !== null))
+      return `replica ${full.peer} cannot store them. Run \`barista status\` there, and free some space on its disk`;
+    const isStill = this.#stuck?.progress === this.#progressOf(core, unsent) && now - this.#stuck.since >= STUCK_MS;
+    const isStuck = isStill && !links.some(({ contact }) => contact.isReceiving);
     const isCutOff = links.length > 0 && failing.length === links.length;
     if (!isStuck && !isCutOff) {
       const isUploading = links.length > 0 && this.#isBehind(links, unsent, now);

@@ -37,7 +37,11 @@ export class Upkeep {
   compact(isAsked: boolean, done: (more: boolean) => void): void {
     const { current, outage, gate, answers, eager, notices, keepsExpired, clock, settings } = this.#parts;
     const claimed = current.replica.seen();
-    for (const { peer, pulls } of this.#parts.links.values()) if (pulls.takeArriving()) current.replica.receiving(peer);
+    for (const link of this.#parts.links.values()) {
+      if (!link.pulls.takeArriving()) continue;
+      current.replica.receiving(link.peer);
+      link.receiving();
+    }
     const more =
       outage.ofWrites === null &&
       answers.feeds.quietly(() => current.replica.compact(clock.now(), keepsExpired(), isAsked));

@@ -374,7 +374,9 @@ export const newsRequest: Codec<UpdateNotice> = structOf<UpdateNotice>('NewsRequ
   .optional(7, 'surveyAnswers', list(surveyAnswer), ({ surveys }) => some(surveys?.answers))
   .optional(8, 'budgetMs', milliseconds, (news) => news.budgetMs ?? null)
   .optional(9, 'paused', bool, (news) => news.paused ?? null)
-  .build((terms, from, to, fresh, told, asked, answers, budgetMs, paused) => ({
+  .optional(10, 'isReceiving', bool, (news) => news.isReceiving ?? null)
+  .build((terms, from, to, fresh, told, asked, answers, budgetMs, paused, isReceiving) => ({
+    ...(isReceiving === true && { isReceiving }),
     terms,
     from,
     to,

@@ -61,6 +61,10 @@ export class Contact {
   pushes = false;
   /** When the peer last pulled over a connection of its own; null if it never did. */
   #askedAt: number | null = null;
+  /** When the peer last said that a reply is still arriving; null if it has pulled since. */
+  #receivingAt: number | null = null;
+  /** The rate to which the peer's operator has limited the link, as its fleet record says; null if there is none. */
+  peerRate: number | null = null;
   /** When the peer last pushed its writes; null if it never did. */
   #peerPushedAt: number | null = null;
 
@@ -138,7 +142,16 @@ export class Contact {
     // The private address of a peer behind NAT may belong to another machine in this network.
     const isUnreached = mayBeElsewhere(this.#lastError);
     const isPushed = this.#peerPushedAt !== null && this.#now - this.#peerPushedAt < 2 * IDLE_PULL_MS_MAX;
-    return isUnreached && isPushed && this.wasAsked(PRESENT_MS) ? 'in' : null;
+    return isUnreached && isPushed && (this.wasAsked(PRESENT_MS) || this.isReceiving) ? 'in' : null;
+  }
+
+  /** True while the peer makes no request because it is still receiving the last reply. */
+  get isReceiving(): boolean {
+    return this.#receivingAt !== null && Math.abs(this.#now - this.#receivingAt) < PRESENT_MS;
+  }
+
+  heardReceiving(): void {
+    this.#receivingAt = this.#now;
   }
 
   /** True if the peer pulled within so many milliseconds, or has nothing to pull and a heartbeat outstanding. */
@@ -194,6 +207,7 @@ export class Contact {
   asked(): void {
     this.signs += 1;
     this.#askedAt = this.#now;
+    this.#receivingAt = null;
     this.pushes = false;
     if (this.isPausedByPeer) this.#lastError = this.#pullError = null;
     this.isRefusedAsPaused = false;

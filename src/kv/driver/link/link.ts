@@ -39,6 +39,7 @@ export class Link<Op> {
   #noticedAt: number | null = null;
   readonly #clock: Clock;
   readonly #hasAll: () => boolean;
+  readonly #sayReceiving: () => void;
   readonly #pusher: Pusher<Op>;
   readonly #notifier: Notifier;
   readonly #pauseHeartbeat: PauseHeartbeat<Op>;
@@ -76,6 +77,8 @@ export class Link<Op> {
       },
     });
     this.#hasAll = () => this.#held !== null && steps.isCoveredBy(withOwnWrites(...this.#held));
+    this.#sayReceiving = () =>
+      connection.news({ ...steps.emptyNews(peer), isReceiving: true }, context.settings.pullTimeoutMs, () => undefined);
     const awaitsDelegate = (): boolean | null => this.delegate && !this.delegate.#hasAll();
     const parts = { peer, connection, steps, context, contact, pulls, pusher, hasAll: this.#hasAll, awaitsDelegate };
     this.#pauseHeartbeat = new PauseHeartbeat({ ...parts, recheck: () => this.schedule.retry() });
@@ -122,6 +125,13 @@ export class Link<Op> {
     // The peer has resumed the link. Only a pull of its own shows this replica that the link works.
     if (this.contact.isPausedByPeer) this.schedule.wake();
     this.contact.asked();
+  }
+
+  /** Called while one large reply is arriving. No request leaves meanwhile, so the peer needs another sign of life. */
+  receiving(): void {
+    if (this.pulls.isAlternate || !this.contact.works) return;
+    this.schedule.downloading();
+    this.#sayReceiving();
   }
 
   /** Records that an operator has paused or resumed the link here. */

@@ -2,6 +2,9 @@ import { compareKeys } from '../../../base/ids.js';
 import { pullAhead } from '../../core/anti-entropy/pull-ahead.js';
 import type { PullBatch, PullRequest } from '../../core/messages/messages.js';
 
+/** The time after which the rate of a transfer says something about its link, in milliseconds. */
+const SETTLED_MS = 3_000;
+
 /** A request, and the number of the batch that it follows. */
 interface Following {
   readonly request: PullRequest;
@@ -17,6 +20,27 @@ export class ServedBatches<Op> {
   advances = 0;
   /** The furthest accept time and snapshot key from which it has continued. A peer that cannot store them starts over. */
   readonly #furthest = { time: 0, key: '' };
+
+  /** The current transfer of several batches: when it began, and its writes so far and in all. */
+  #transfer: { readonly begunAt: number; sent: number; total: number } | null = null;
+  /** The estimated time until that ends, in milliseconds; 0 if there is none. It is low until the rate has settled. */
+  leftMs = 0;
+
+  /** Records a batch, to estimate the rest of its transfer. */
+  measure({ more, left, store, writes }: PullBatch<Op>, now: number): void {
+    const size = (store?.entries ?? writes).length;
+    const transfer = more ? (this.#transfer ?? { begunAt: now, sent: 0, total: 0 }) : null;
+    this.#transfer = transfer;
+    if (transfer === null) {
+      this.leftMs = 0;
+      return;
+    }
+    const tookMs = now - transfer.begunAt;
+    if (left != null) transfer.total = transfer.sent + size + left;
+    const rest = Math.max(transfer.total - transfer.sent, 1);
+    this.leftMs = Math.max(tookMs < SETTLED_MS ? 0 : (tookMs * rest) / Math.max(transfer.sent, 1), 1);
+    transfer.sent += size;
+  }
 
   /** `lastNumber` differs between processes, so that a batch of this one is not taken to follow one of an earlier process. */
   constructor(lastNumber: number) {

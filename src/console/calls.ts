@@ -54,7 +54,7 @@ export interface ReplicaView {
 }
 
 /** `unknown`: neither end responds. `deferred`: one end's clock is too far ahead. */
-export type LinkState = 'up' | 'syncing' | 'deferred' | 'failing' | 'cut' | 'unknown';
+export type LinkState = 'up' | 'syncing' | 'throttled' | 'paused' | 'deferred' | 'failing' | 'cut' | 'unknown';
 
 export interface LinkView {
   readonly a: string;

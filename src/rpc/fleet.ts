@@ -20,6 +20,7 @@ export interface PeerSighting {
   readonly lostAt: number | null;
   readonly behindSince: number | null;
   readonly isPaused?: boolean | undefined;
+  readonly bytesPerSecond?: number | undefined;
 }
 
 /** A replica's statement about itself, with `facts`, or about a linked peer, with `sighting`. */
@@ -42,7 +43,7 @@ export type WithFleetNews<Message> = Message & { readonly fleet?: FleetNews | un
 
 export interface FleetMember {
   readonly id: string;
-  readonly state: 'connected' | 'paused' | 'absent' | 'revoked' | 'unknown';
+  readonly state: 'connected' | 'throttled' | 'paused' | 'absent' | 'revoked' | 'unknown';
   readonly release: string | null;
   readonly heardAt: number | null;
   readonly behindMs: number | null;
@@ -71,6 +72,7 @@ const sighting = recordOf<PeerSighting>('PeerSighting', {
   lostAt: nullable(2, time),
   behindSince: nullable(3, time),
   isPaused: optional(4, bool),
+  bytesPerSecond: optional(5, time),
 });
 
 export const fleetRecord: Codec<FleetRecord> = recordOf<FleetRecord>('FleetRecord', {
@@ -87,25 +89,29 @@ export const fleetNews: Codec<FleetNews> = recordOf<FleetNews>('FleetNews', {
   records: required(3, list(fleetRecord)),
 });
 
-const state = enumeration<Exclude<FleetMember['state'], 'paused'>>('FleetState', {
+const state = enumeration<Exclude<FleetMember['state'], 'paused' | 'throttled'>>('FleetState', {
   connected: ['CONNECTED', 1],
   absent: ['ABSENT', 2],
   revoked: ['REVOKED', 3],
   unknown: ['UNKNOWN', 4],
 });
 
-/** Release 0.8.0 rejects an unknown state, so a pause is a field of its own. */
+/** Release 0.8.0 rejects an unknown state, so a pause and a throttle are fields of their own. */
 const member = structOf<FleetMember>('FleetMember')
   .required(1, 'id', peerName, (it) => it.id)
-  .required(2, 'state', state, (it) => (it.state === 'paused' ? 'absent' : it.state))
+  .required(2, 'state', state, ({ state }) =>
+    state === 'paused' ? 'absent' : state === 'throttled' ? 'connected' : state,
+  )
   .optional(3, 'release', clusterName, (it) => it.release)
   .optional(4, 'heardAt', time, (it) => it.heardAt)
   .optional(5, 'behindMs', time, (it) => it.behindMs)
   .optional(6, 'certificatesEnd', time, (it) => it.certificatesEnd)
   .required(7, 'notices', list(notice), (it) => it.notices)
   .optional(8, 'isPaused', bool, (it) => it.state === 'paused' || null)
-  .build((id, sent, release, heardAt, behindMs, certificatesEnd, notices, isPaused) => {
-    return { id, state: isPaused === true ? 'paused' : sent, release, heardAt, behindMs, certificatesEnd, notices };
+  .optional(9, 'isThrottled', bool, (it) => it.state === 'throttled' || null)
+  .build((id, sent, release, heardAt, behindMs, certificatesEnd, notices, isPaused, isThrottled) => {
+    const state = isPaused === true ? 'paused' : isThrottled === true ? 'throttled' : sent;
+    return { id, state, release, heardAt, behindMs, certificatesEnd, notices };
   });
 
 export const fleetReply: Codec<FleetReply> = recordOf<FleetReply>('FleetReply', { members: required(1, list(member)) });

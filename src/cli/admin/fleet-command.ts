@@ -9,7 +9,8 @@ A member that has yet to publish its facts shows the release "unknown".
 
 With --json, it prints one line for each member. Times are Unix milliseconds,
 and an unknown value is null:
-  {"id": string, "state": "connected"|"absent"|"revoked"|"unknown",
+  {"id": string,
+   "state": "connected"|"throttled"|"paused"|"absent"|"revoked"|"unknown",
    "release": string, "heardAt": number, "behindMs": number,
    "certificatesEnd": number, "notices": [{"code": string, "text": string}]}
 

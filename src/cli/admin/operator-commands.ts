@@ -147,6 +147,9 @@ Prints one fact per line, with a blank line between replicas:
                             replica whose timestamp exceeds the drift limit,
                             and how far that is ahead of the time of day; see
                             barista server --max-drift
+  throttle ID RATE, paused  each link that is limited or paused at this replica
+  throttled-by ID RATE      each link that is limited at the peer
+  paused-by ID              each link that is paused at the peer
   traffic ID NUMBER bytes sent, NUMBER received
                             what each peer has cost since this replica started,
                             with TLS and an estimate of the packets' headers

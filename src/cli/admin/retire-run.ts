@@ -69,7 +69,7 @@ function missingOf({ origin, links, awaitsContentOf = [] }: Status, id: string, 
 }
 
 function contactOf(member: FleetMember | undefined): string {
-  if (member?.state === 'connected' || member?.state === 'paused')
+  if (member?.state === 'connected' || member?.state === 'throttled' || member?.state === 'paused')
     return ', which is still connected. If it keeps running, it joins again';
   return member?.heardAt == null ? '' : `, which was last heard at ${timeText(member.heardAt)}`;
 }

@@ -62,6 +62,10 @@ function Summary({ cluster, conflicts }: { readonly cluster: ClusterView; readon
   const { replicas, links, parts, group, omitted } = cluster;
   const up = replicas.filter(({ state }) => state === 'up');
   const working = links.filter(({ state }) => state === 'up' || state === 'syncing').length;
+  const limited = (['paused', 'throttled'] as const)
+    .map((kind) => [kind, links.filter(({ state }) => state === kind).length] as const)
+    .filter(([, count]) => count > 0);
+  const isFailing = limited.reduce((sum, [, count]) => sum + count, working) < links.length;
   const [[tone, replication], primary] = [replicationOf(cluster), replicas.find(({ isPrimary }) => isPrimary)];
   const devices = up.flatMap(({ facts }) => facts?.devices ?? []);
   const troubled = up.filter(needsAttention).length;
@@ -75,8 +79,13 @@ function Summary({ cluster, conflicts }: { readonly cluster: ClusterView; readon
         {up.length} of {replicas.length} up
         {troubled > 0 && up.length === replicas.length && `, ${troubled} with notices`}
       </Tile>
-      <Tile name="Links" tone={working < links.length || parts.length > 0 ? 'bad' : isInDoubt ? 'warn' : 'good'}>
-        {formatCount(working)} of {formatCount(links.length)} up{parts.length > 0 && ', split'}
+      <Tile
+        name="Links"
+        tone={isFailing || parts.length > 0 ? 'bad' : isInDoubt || limited.length > 0 ? 'warn' : 'good'}
+      >
+        {formatCount(working)} of {formatCount(links.length)} up
+        {limited.map(([kind, count]) => `, ${formatCount(count)} ${kind}`).join('')}
+        {parts.length > 0 && ', split'}
       </Tile>
       <Tile name="Replication" tone={tone}>
         {replication}

@@ -17,6 +17,8 @@ const STATES = {
 export const LINK_TONES: Readonly<Record<LinkState, Tone>> = {
   up: 'good',
   syncing: 'warn',
+  throttled: 'warn',
+  paused: 'warn',
   deferred: 'warn',
   failing: 'bad',
   cut: 'bad',

@@ -47,7 +47,11 @@ export function Picture(props: {
         <svg class="lines" aria-hidden="true">
           {drawn.map((link) => {
             const [from, to] = ends(link);
-            return <line key={`${link.a} ${link.b}`} class={link.state} x1={from.x} y1={from.y} x2={to.x} y2={to.y} />;
+            return (
+              <line key={`${link.a} ${link.b}`} class={link.state} x1={from.x} y1={from.y} x2={to.x} y2={to.y}>
+                {link.note !== undefined && <title>{visible(link.note)}</title>}
+              </line>
+            );
           })}
         </svg>
         {replicas.map((replica) => {
@@ -106,6 +110,11 @@ export function Picture(props: {
         <span>
           <i class="syncing" /> catching up or deferred
         </span>
+        {links.some(({ state }) => state === 'paused' || state === 'throttled') && (
+          <span>
+            <i class="paused" /> paused or throttled
+          </span>
+        )}
         <span>
           <i class="cut" /> cut or failing
         </span>

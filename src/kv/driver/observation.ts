@@ -71,6 +71,10 @@ export interface PeerObservation {
   readonly peer: ReplicaId;
   /** The code with which the last pull failed; null if it succeeded. */
   readonly error: ErrorCode | null;
+  /** True if an operator has paused the link, at either end. */
+  readonly isPaused: boolean;
+  /** The lower of the two ends' limits; null if there is none. */
+  readonly bytesPerSecond: number | null;
   /** False until a pull from the peer has ended, well or not. */
   readonly isTried: boolean;
   readonly pulls: PullCounts;
@@ -114,11 +118,14 @@ export function observe<Op>(parts: ObservedParts<Op>): Observation {
     .slice(0, NAMED_MAX)
     .map((link): PeerObservation => {
       const { peer, held } = link;
-      const { lastError: error, currentAt, drift } = link.contact;
+      const { lastError: error, currentAt, drift, isPaused, limit, peerRate } = link.contact;
+      const rates = [limit?.throttle.bytesPerSecond, peerRate].flatMap((rate) => rate ?? []);
       const { counts: pulls, progress } = link.pulls;
       return {
         peer,
         error,
+        isPaused,
+        bytesPerSecond: rates.length === 0 ? null : Math.min(...rates),
         isTried: pulls.ended > 0,
         pulls,
         currentAgoMs: currentAt === null ? null : Math.max(now - currentAt, 0),

@@ -238,8 +238,12 @@ export class Fleet {
       const lastAt = this.#contactAt.get(subject) ?? (before?.isConnected === true ? this.#stoppedAt : null);
       const lostAt = isConnected ? null : steadied(before?.lostAt ?? null, lastAt);
       const behindSince = behindSinceOf(before?.behindSince ?? null, lags.get(subject), isConnected, now);
-      const isPaused = this.#parts.driver.linkTo(subject)?.contact.isPausedAndPresent === true;
-      const sighting = { isConnected, lostAt, behindSince, ...(isPaused && { isPaused }) };
+      const contact = this.#parts.driver.linkTo(subject)?.contact;
+      if (contact !== undefined) contact.peerRate = this.records.get(subject, author)?.sighting?.bytesPerSecond ?? null;
+      const isPaused = contact?.isPausedAndPresent === true;
+      const bytesPerSecond = contact?.limit?.throttle.bytesPerSecond ?? null;
+      const throttle = { ...(isPaused && { isPaused }), ...(bytesPerSecond !== null && { bytesPerSecond }) };
+      const sighting = { isConnected, lostAt, behindSince, ...throttle };
       if (!isDeepStrictEqual(before, sighting)) this.records.publish({ author, subject, sighting }, now);
     }
   }

@@ -37,12 +37,21 @@ interface Path {
   readonly behindSince: number;
   /** True if each of them works now, or is paused. */
   readonly isIntact: boolean;
+  /** True if an operator has limited the rate of one of them, at either end. */
+  readonly isThrottled: boolean;
 }
 
 /** Derives a row for each member. */
 export function fleetTable(view: FleetView): readonly FleetMember[] {
   const paths = pathsFrom(view.self, view.records);
   const facts = new Map<string, MemberFacts>(view.records.flatMap((it) => (it.facts ? [[it.author, it.facts]] : [])));
+  // A member may have been reached on another way for some time after its link was paused.
+  const paused = new Set<string>(
+    view.records.flatMap(({ author, subject, sighting }) =>
+      sighting?.isPaused === true && paths.get(author)?.until === CONNECTED ? [subject] : [],
+    ),
+  );
+  for (const id of paused) paths.set(id, { ...(paths.get(id) as Path), isIntact: true });
   return view.members
     .map((member) => {
       const own = facts.get(member.id);
@@ -52,13 +61,18 @@ export function fleetTable(view: FleetView): readonly FleetMember[] {
     .sort((a, b) => compareIds(a.id, b.id));
 }
 
-/** Finds an intact path, or else the one that worked last. A replica that is cut off cannot withdraw its sightings, so they count only until then. */
-function pathsFrom(self: string, records: readonly FleetRecord[]): ReadonlyMap<string, Path> {
+/** Finds the path that worked last. A replica that is cut off cannot withdraw its sightings, so they count only until then. */
+function pathsFrom(self: string, records: readonly FleetRecord[]): Map<string, Path> {
+  const throttled = new Set(
+    records.flatMap(({ author, subject, sighting }) =>
+      sighting?.bytesPerSecond === undefined ? [] : [`${author}\n${subject}`, `${subject}\n${author}`],
+    ),
+  );
   const byAuthor = new Map<string, FleetRecord[]>(records.map(({ author }) => [author, []]));
   for (const record of records) byAuthor.get(record.author)?.push(record);
 
   const paths = new Map<string, Path>([
-    [self, { until: CONNECTED, behindSince: Number.POSITIVE_INFINITY, isIntact: true }],
+    [self, { until: CONNECTED, behindSince: Number.POSITIVE_INFINITY, isIntact: true, isThrottled: false }],
   ]);
   const queue = [...paths];
   for (const [id, path] of queue) {
@@ -67,7 +81,12 @@ function pathsFrom(self: string, records: readonly FleetRecord[]): ReadonlyMap<s
       const until = Math.min(path.until, sighting.isConnected ? CONNECTED : (sighting.lostAt ?? 0));
       const isIntact = path.isIntact && (sighting.isConnected || sighting.isPaused === true);
       const behindSince = Math.min(path.behindSince, sighting.behindSince ?? path.behindSince);
-      const longer = { until, behindSince, isIntact };
+      const longer = {
+        until,
+        behindSince,
+        isIntact,
+        isThrottled: path.isThrottled || throttled.has(`${id}\n${subject}`),
+      };
       if (!isBetter(longer, paths.get(subject))) continue;
       paths.set(subject, longer);
       queue.push([subject, longer]);
@@ -77,7 +96,8 @@ function pathsFrom(self: string, records: readonly FleetRecord[]): ReadonlyMap<s
 }
 
 function isBetter(path: Path, than: Path | undefined): boolean {
-  return than === undefined || (path.isIntact === than.isIntact ? path.until > than.until : path.isIntact);
+  if (than === undefined || path.until !== than.until) return than === undefined || path.until > than.until;
+  return path.isIntact === than.isIntact ? than.isThrottled && !path.isThrottled : path.isIntact;
 }
 
 function rowOf(member: Listed, facts: MemberFacts | undefined, path: Path | undefined, view: FleetView): FleetMember {
@@ -97,7 +117,8 @@ function rowOf(member: Listed, facts: MemberFacts | undefined, path: Path | unde
 function stateOf({ isRevoked, attestedAt }: Listed, path: Path | undefined, now: number): FleetMember['state'] {
   if (isRevoked) return 'revoked';
   if (path === undefined) return now - attestedAt < ATTESTED_MS ? 'unknown' : 'absent';
-  return path.until === CONNECTED ? 'connected' : path.isIntact ? 'paused' : 'absent';
+  if (path.until === CONNECTED) return path.isThrottled ? 'throttled' : 'connected';
+  return path.isIntact ? 'paused' : 'absent';
 }
 
 function behindMsOf(path: Path | undefined, heardAt: number | null, { writtenAt, now }: FleetView): number | null {
@@ -116,10 +137,11 @@ function noticesOf(row: Omit<FleetMember, 'notices'>, own: readonly Notice[], no
   const advice = isLockedOut
     ? `It is locked out: give it a new file from \`barista invite ${id} --replace\``
     : 'Run `barista certs renew`, and let it sync before then';
-  const hasSaid = state === 'connected' && own.some(({ code }) => code === 'certificate');
+  const isConnected = state === 'connected' || state === 'throttled';
+  const hasSaid = isConnected && own.some(({ code }) => code === 'certificate');
   const expiry = ends === null || hasSaid ? null : expiryWarning(`replica ${id}`, ends, advice, now);
   const absence = 'it does not sync. Start it, or see `barista status` there and at its peers';
-  const isLagging = state === 'connected' && behindMs !== null && behindMs >= LAGGING_MS;
+  const isLagging = isConnected && behindMs !== null && behindMs >= LAGGING_MS;
 
   return [
     ...coded('certificate', expiry),

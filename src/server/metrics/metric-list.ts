@@ -214,8 +214,16 @@ export const METRICS: readonly MetricKind[] = [
     (now) => seconds(now.replica.clockErrorMs),
   ),
 
-  peerGauge('barista_peer_up', '1 if the last pull from the peer succeeded', ({ error, isTried }) =>
-    isTried ? Number(error === null) : null,
+  peerGauge(
+    'barista_peer_up',
+    '1 if the last pull from the peer succeeded; absent while the link is paused',
+    ({ error, isTried, isPaused }) => (isTried && !isPaused ? Number(error === null) : null),
+  ),
+  peerGauge('barista_peer_paused', '1 while the link is paused, at either end', ({ isPaused }) => Number(isPaused)),
+  peerGauge(
+    'barista_peer_throttle_bytes_per_second',
+    'The rate to which the link is limited, at either end',
+    (it) => it.bytesPerSecond,
   ),
   peerGauge('barista_peer_errors', '1, with the error code, if the last pull from the peer failed', ({ error }) =>
     error === null ? null : [1, { code: error }],

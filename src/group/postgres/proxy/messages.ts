@@ -52,7 +52,7 @@ function firstOf(code: number, content: Buffer): FirstMessage {
   if (code === SSL_REQUEST || code === GSS_REQUEST) return { kind: 'encryption', isTls: code === SSL_REQUEST };
   if (code === CANCEL_REQUEST) return { kind: 'cancel' };
   if (code === MEMBER_REQUEST) {
-    return { kind: 'member', request: { ...(parseLimited(content.toString()) as MemberRequest) } };
+    return { kind: 'member', request: { ...(JSON.parse(content.toString()) as MemberRequest) } };
   }
   const words = content.toString().split('\0');
   const parameters = new Map<string, string>();

@@ -75,6 +75,13 @@ export class ReplicaStatus<Op, Value> {
     return this.#unsent.count(held);
   }
 
+  /** The claimed writes in the log that the holder of `held` lacks. */
+  countBeyond(held: VersionVector): number {
+    const { seen, storage } = this.#parts.log;
+    const lacking = [...(held.missing(seen)?.entries() ?? [])];
+    return lacking.reduce((sum, [origin, upTo]) => sum + storage.count(origin, held.get(origin), upTo), 0);
+  }
+
   get logSize(): number {
     return this.#parts.log.storage.size;
   }

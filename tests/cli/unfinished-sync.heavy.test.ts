@@ -66,13 +66,15 @@ async function expectReported({ office, depot, resume }) {
   expect(await verify(depot)).toMatchObject({ status: 0, error: '' });
 }
 
-test('status counts the writes that no peer has, and retire says what is missing', async () => {
+test('status counts the writes that no peer has, and retire refuses to give them up', async () => {
   const { till, office } = await shop();
   expect((await run(['status', '--at', till.at])).out).toMatch(/^unsent 4$/m);
   expect(JSON.parse((await run(['status', '--json', '--at', till.at])).out).unsent).toBe(4);
   await till.replica.close();
-  const { status, error } = await run(['retire', 'till', '--at', office.at]);
-  expect([status, error]).toEqual([0, expect.stringContaining('till has about 2 writes that office has not received')]);
+  const missing = expect.stringContaining('till has about 2 writes that office has not received');
+  expect(await run(['retire', 'till', '--at', office.at])).toMatchObject({ status: 1, error: missing });
+  expect((await office.replica.status()).retired).toEqual([]);
+  expect(await run(['retire', 'till', '--force', '--at', office.at])).toMatchObject({ status: 0, error: missing });
   expect((await run(['retire', 'depot', '--at', office.at])).error).not.toContain('has not received');
 });
 
@@ -112,7 +114,7 @@ test('the keys of an interrupted snapshot are reported, also once its sender is 
   await till.replica.close();
   expect(await backUp(office)).toMatchObject({ status: 3 });
 
-  for (const command of ['retire', 'unlink']) await run([command, 'till', '--at', office.at]);
+  for (const command of [['retire', '--force'], ['unlink']]) await run([...command, 'till', '--at', office.at]);
   await expect.poll(() => noticesOf(office), { timeout: 20_000 }).toContainEqual(expect.stringMatching(INTERRUPTED));
   expect(await backUp(office)).toMatchObject({
     status: 3,

@@ -10,10 +10,6 @@ import type { Core } from './watch-handler.js';
 export const ASKED_MS = 60_000;
 /** A sync is stalled once nothing has arrived for this long while the peer was connected. The slowest link pauses for 33 s. */
 const STALLED_MS = 60_000;
-/** The longest time between two signs of life that counts as contact. It exceeds the longest backoff. */
-const SILENCE_MS_MAX = 45_000;
-/** The most time that one sample counts for, since the clock may step. */
-const SAMPLE_MS_MAX = 30_000;
 
 type Peer = Link<KvOperation>;
 
@@ -28,11 +24,9 @@ interface Wait {
   readonly claimed: VersionVector;
   /** How long the peer has been connected since, up to its last sign of life. */
   readonly ms: number;
-  /** How long it has seemed connected after that. A peer that leaves does so until its calls time out. */
-  readonly unconfirmedMs: number;
-  /** The time of the last sample, and `Contact.signs` and `Pulls.awaited` then. */
-  readonly at: number;
-  readonly signs: number;
+  readonly begunAt: number;
+  /** `Contact.contactMs` and `Pulls.awaited` at the last sample. */
+  readonly contactMs: number;
   readonly awaited: string | null;
 }
 
@@ -51,7 +45,7 @@ export class Backlogs {
       const hidden = core.status.hiddenFrom(senderFor(core, link));
       const isSame = last !== undefined && isUnclaimed(last, { lacking, claimed });
       const isRepeated = isSame && (last.isRepeated || hidden < last.hidden);
-      const wait = { lacking, hidden, isRepeated, claimed, ms: 0, unconfirmedMs: 0, ...sampleOf(link, now) };
+      const wait = { lacking, hidden, isRepeated, claimed, ms: 0, begunAt: now, ...sampleOf(link) };
       waits.set(link.peer, last !== undefined && isStill(last, wait) ? prolonged(last, link, now) : wait);
     }
     this.#waits = waits;
@@ -75,8 +69,8 @@ export class Backlogs {
   }
 }
 
-function sampleOf({ contact, pulls }: Peer, now: number): Pick<Wait, 'at' | 'signs' | 'awaited'> {
-  return { at: now, signs: contact.signs, awaited: pulls.awaited };
+function sampleOf({ contact, pulls }: Peer): Pick<Wait, 'contactMs' | 'awaited'> {
+  return { contactMs: contact.contactMs, awaited: pulls.awaited };
 }
 
 /** True if none of the awaited writes has arrived. */
@@ -89,17 +83,16 @@ function isUnclaimed(wait: Wait, { lacking, claimed }: Pick<Wait, 'lacking' | 'c
   return !claimed.dominates(lacking.meet(wait.lacking)) && wait.claimed.dominates(claimed.meet(wait.lacking));
 }
 
-/** Adds the time since the last sample to a wait. */
+/** Adds the contact since the last sample to a wait. */
 function prolonged(wait: Wait, link: Peer, now: number): Wait {
-  const sample = sampleOf(link, now);
+  const sample = sampleOf(link);
   // A call times out within seconds unless its reply is arriving, which can take minutes for a large write.
   const isArriving = sample.awaited !== null && sample.awaited === wait.awaited;
   // A pull waits only while another delivers. If that has no effect, the other's link is reported.
-  if (!isConnected(link) || link.pulls.isWaiting || isArriving) return { ...wait, ...sample, unconfirmedMs: 0 };
-  const unconfirmedMs = wait.unconfirmedMs + Math.min(Math.max(now - wait.at, 0), SAMPLE_MS_MAX);
-  if (sample.signs === wait.signs) return { ...wait, ...sample, unconfirmedMs };
-  // After a long silence, the peer may be back from an absence.
-  return { ...wait, ...sample, ms: wait.ms + (unconfirmedMs <= SILENCE_MS_MAX ? unconfirmedMs : 0), unconfirmedMs: 0 };
+  if (!isConnected(link) || link.pulls.isWaiting || isArriving) return { ...wait, ...sample };
+  // The first interval may have begun before the wait.
+  const ms = Math.min(wait.ms + Math.max(sample.contactMs - wait.contactMs, 0), Math.abs(now - wait.begunAt));
+  return { ...wait, ...sample, ms };
 }
 
 function lackingOf(core: Core, { peer, pulls: { offered } }: Peer): VersionVector | null {

@@ -93,7 +93,7 @@ export class EagerSync {
   /** Answers an update notice or a heartbeat of a neighbour. */
   takeNews(link: Link<KvOperation>, notice: UpdateNotice, done: Done<void>): void {
     const { current, settings, surveys } = this.#parts;
-    link.contact.signs += 1;
+    link.contact.heard();
     // A replica that sends no notices holds no heartbeats, so that the peer keeps pulling.
     const heldMs = isEager(settings) ? Math.min(notice.budgetMs ?? 0, settings.heartbeatMs ?? 0) : 0;
     if (heldMs > 0) return link.contact.heartbeat.hold(heldMs, done);

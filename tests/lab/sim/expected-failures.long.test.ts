@@ -66,13 +66,6 @@ test.each([129270417, 134310035, 134310899, 134310527])('seed %i refuses users i
   expect(await violatedBy(`--seed ${seed} --progress`)).toEqual(checks);
 });
 
-// The sender visits for a few seconds at a time, and leaves a heartbeat behind. This world samples its backlogs every 234 s, so
-// each visit counts as 30 s of contact. With the 10 s of a server, the shrunk script passes.
-test('seed 134310854 reports a stall although the sync moves', async () => {
-  const checks = ['an-absent-peer-counts-as-stalled', 'a-moving-sync-counts-as-stalled'];
-  expect(await violatedBy('--seed 134310854 --progress')).toEqual(checks);
-});
-
 // With `--small-limits --clients 8 --hours 0.2`, the run does not end within 30 minutes, so this test counts its work instead.
 // Its log keeps many merges that read other keys. The small cache holds only three of their reads, so each lookup replays the
 // earlier merges, as does each judgement of a key's conflicts (`Dependencies.under`). With the cache of a server, the first

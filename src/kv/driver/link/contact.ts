@@ -16,6 +16,8 @@ import { isRejection } from './rejections.js';
 const LOG_AFTER_MS = 2_000;
 /** A peer that pulled within this time, in milliseconds, counts as present. */
 const PRESENT_MS = 60_000;
+/** The longest time between two signs of life that counts as contact. It exceeds the longest backoff, unless the link is stuck. */
+const SILENCE_MS_MAX = 45_000;
 /** The heartbeat of a paused link may be renewed this long after its budget, in milliseconds. */
 const RENEWAL_MS = 60_000;
 /** The longest interval between the pulls of an idle link, in milliseconds. */
@@ -45,8 +47,9 @@ export class Contact {
   currentAt: number | null = null;
   /** When a write or snapshot entry last arrived from the peer; null if none has. */
   arrivedAt: number | null = null;
-  /** The number of requests and replies that have come from the peer. A call that is only outstanding shows nothing. */
-  signs = 0;
+  /** The sum of the short intervals between the peer's requests and replies. A call that is only outstanding shows nothing. */
+  contactMs = 0;
+  #heardAt = Number.NEGATIVE_INFINITY;
   /** True if the peer has refused the last pull, because its operator has paused the link. */
   isRefusedAsPaused = false;
   /** True if the last heartbeat of this replica's paused link has failed. */
@@ -150,6 +153,13 @@ export class Contact {
     return this.#receivingAt !== null && Math.abs(this.#now - this.#receivingAt) < PRESENT_MS;
   }
 
+  /** Records a request or a reply. After a long silence, the peer may be back from an absence. */
+  heard(): void {
+    const silentMs = this.#now - this.#heardAt;
+    this.#heardAt = this.#now;
+    if (silentMs > 0 && silentMs <= (this.isStuck ? PRESENT_MS : SILENCE_MS_MAX)) this.contactMs += silentMs;
+  }
+
   heardReceiving(): void {
     this.#receivingAt = this.#now;
   }
@@ -205,7 +215,7 @@ export class Contact {
 
   /** Records that the peer pulls, so that nothing need be pushed to it. */
   asked(): void {
-    this.signs += 1;
+    this.heard();
     this.#askedAt = this.#now;
     this.#receivingAt = null;
     this.pushes = false;
@@ -225,7 +235,7 @@ export class Contact {
   /** Records that a batch with so many writes or snapshot entries was applied. */
   batchApplied(route: Route, size: number): void {
     const peer = this.#peer;
-    if (route !== 'bundle') this.signs += 1;
+    if (route !== 'bundle') this.heard();
     if (route !== 'bundle') this.isRefusedAsPaused = false;
     if (route === 'pushed') this.#failureAtPeer = null;
     if (size > 0) this.arrivedAt = Math.floor(this.#now);
@@ -251,7 +261,7 @@ export class Contact {
   /** Records that a batch was beyond the drift limit, and returns the error for the callers of the pull. */
   deferred({ origin, aheadMs }: Drift): BaristaError {
     const isKnown = this.drift?.origin === origin;
-    this.signs += 1;
+    this.heard();
     this.works = true;
     this.drift = { origin, aheadMs };
     this.#lastError = 'ERR_CLOCK_DRIFT';
@@ -267,7 +277,7 @@ export class Contact {
   failed(error: BaristaError): void {
     const { code, message } = error;
     const peer = this.#peer;
-    if (!isUnreachable(code) && StepError.stepOf(error) === null) this.signs += 1;
+    if (!isUnreachable(code) && StepError.stepOf(error) === null) this.heard();
     this.works = false;
     this.#lastError = code;
     this.#pullError = error;

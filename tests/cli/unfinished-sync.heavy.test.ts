@@ -3,6 +3,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { refused } from '../../src/base/outcome.js';
+import { connect } from '../../src/client/library.js';
 import { Replica } from '../../src/kv/core/replica/replica.js';
 import { openReplica } from '../../src/server/library.js';
 import { freshFolder } from '../net/tls/certificates.js';
@@ -171,4 +172,36 @@ test('a snapshot waits for room on the disk, with a notice, while the replica se
   await office.session.put('own', 'write');
   free();
   await expect.poll(async () => (await office.session.get('d')).kind, { timeout: 60_000 }).toBe('found');
+});
+
+test('commands and clients prefer a whole replica, and read everything at a partial one only when told to', async () => {
+  const till = await open('till');
+  await sellAndCompact(till);
+  interruptTill();
+  const half = await open('half', { firstSync: 'serve', peers: [`till=${till.at}`] });
+  await expect.poll(async () => (await half.replica.status()).noticeCodes).toContain('catching-up');
+
+  expect(await run(['get', 'd', '--at', half.at, '--at', till.at])).toMatchObject({ status: 0 });
+  expect((await run(['dump', '--at', half.at, '--at', till.at])).out.trim().split('\n')).toHaveLength(KEYS.length);
+  await using client = await connect({ endpoints: [half.at, till.at] });
+  for (const key of KEYS) expect(await client.session().get(key)).toMatchObject({ value: 'sold' });
+  for (const command of ['dump', 'keys', 'store']) {
+    expect(await run([command, '--at', half.at])).toMatchObject({
+      status: 1,
+      error: expect.stringContaining('ERR_PARTIAL'),
+    });
+    expect(await run([command, '--partial', '--at', half.at])).toMatchObject({ status: 0 });
+  }
+
+  await till.replica.close();
+  await half.session.put('own', 'sale');
+  expect(await client.session().get('own')).toMatchObject({ value: 'sale' });
+  expect(await run(['get', 'own', '--at', till.at, '--at', half.at])).toMatchObject({ status: 0 });
+  const [folder, dataDir] = [freshFolder(), join(freshFolder(), 'data')];
+  expect(await run(['backup', folder, '--at', half.at])).toMatchObject({
+    status: 3,
+    out: expect.stringContaining('.partial.backup'),
+  });
+  await run(['restore', folder, '--data-dir', dataDir]);
+  expect(await (await open('half', { dataDir })).session.get('own')).toMatchObject({ value: 'sale' });
 });

@@ -6,6 +6,7 @@ import { Socket } from 'node:net';
 import * as mongodb from 'mongodb';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
+import { fetchThrough } from '../../src/device/node/dial.js';
 import { MetadrClient } from '../../src/gateways/metadr/client.js';
 import { MongoEngine } from '../../src/hub/engines/mongo.js';
 import { PostgresPool } from '../../src/hub/engines/postgres-pool.js';
@@ -148,4 +149,20 @@ test('the certificate and the name of a server are verified', async () => {
     undefined,
     'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
   ]);
+});
+
+test("a device's aborted request closes its connection, so that a retry gets another", async () => {
+  using global = vi.spyOn(globalThis, 'fetch');
+  const server = createServer().listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  const cut = new AbortController();
+  const sent = fetchThrough(undefined)(`http://127.0.0.1:${server.address().port}/x`, { signal: cut.signal }).catch(
+    () => 'cut',
+  );
+  const [socket] = await once(server, 'connection');
+  await once(socket, 'data');
+  cut.abort();
+  await once(socket, 'close');
+  expect([await sent, global.mock.calls]).toEqual(['cut', []]);
 });

@@ -109,6 +109,36 @@ describe('a proxy', () => {
     },
   );
 
+  test.each([
+    ['an interim reply', 'HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n\r\n', null],
+    ['bare line feeds', 'HTTP/1.0 200 OK\nVia: proxy\n\n', null],
+    ['both length headers', 'HTTP/1.1 200 OK\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n', null],
+    ['a refusal after an interim reply', 'HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 403 No\r\n\r\n', '403 Forbidden'],
+    ['endless interim replies', 'HTTP/1.1 100 Continue\r\n\r\n'.repeat(1_000), 'exceeds'],
+  ])('may answer CONNECT with %s', async (_, answer, failure) => {
+    await proxy();
+    const depot = await replica('depot');
+    const tunnel = (socket) => {
+      socket.write(answer);
+      socket.pipe(connectTcp(depot.address.port, '127.0.0.1').on('error', () => undefined)).pipe(socket);
+    };
+    const port = await listening(createServer((socket) => socket.once('data', () => tunnel(socket))));
+    const options = { endpoints: ['depot.test:443'], tls: tlsOf('depot'), proxy: `127.0.0.1:${port}` };
+    const connected = connect({ ...options, timeoutMs: failure === null ? 60_000 : 3_000 });
+    if (failure === null) await expect(connected.then((client) => client.close())).resolves.toBeUndefined();
+    else await expect(connected).rejects.toThrow(failure);
+  });
+
+  test('carries the request for the keys of a login service', async () => {
+    const { at, asked } = await proxy();
+    const port = await listening(createServer((socket) => socket.end()));
+    const jwt = { jwksUrl: `https://login.test:${port}/keys`, write: ['user/{sub}/'] };
+    const { web } = await replica('shop', { tls: undefined, proxy: at, web: { listen: 0, jwt } });
+    const token = `${Buffer.from('{"alg":"ES256"}').toString('base64url')}.e30.AA`;
+    const { status } = await fetch(`${web}/keys/user/ana/x`, { headers: { authorization: `Bearer ${token}` } });
+    expect([status, asked]).toEqual([503, ['login.test']]);
+  });
+
   test('that refuses a command is named in its advice', async () => {
     const port = await listening(createServer((socket) => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n')));
     const words = [CLI, 'put', 'k', 'v', '--at', 'depot.test:443', '--proxy', `127.0.0.1:${port}`, '--timeout', '2s'];

@@ -204,3 +204,47 @@ test('an upload does not wait for a download', async () => {
   expect(await countAt(office, 'alarm/')).toBe(2);
   expect(await countAt(shop, 'chart/')).toBeLessThan(50);
 });
+
+test('a pause outlasts a restart', async () => {
+  const { cluster, shop } = await openShop();
+  await shop.throttle('office', { paused: true });
+  expect((await linkOf(await cluster.restart(shop), 'office')).throttle.paused).toBe(true);
+});
+
+test('a shop behind NAT that pays off a large value is present, until it is gone', async () => {
+  const { cluster, office, shop } = await openShop({ isBehindNat: true });
+  await shop.throttle('office', { bytesPerSecond: 2_000 });
+  await shop.session().put('sale', 'tea');
+  await cluster.advance(60_000);
+  await office.session().put('catalogue', 'x'.repeat(1_000_000));
+  await cluster.advance(2_000);
+  await office.session().put('price', '2.50');
+  await pass(cluster, 120_000);
+  expect(await linkOf(office, 'shop')).toMatchObject({ lastError: null, oneWay: 'in' });
+  expect((await office.status()).notices.join()).not.toMatch(/accepted none|unreachable/);
+
+  await shop.close();
+  await pass(cluster, 180_000);
+  expect((await linkOf(office, 'shop')).lastError).not.toBeNull();
+});
+
+test.each([
+  ['takes the faster of two lines', false, 40_000],
+  ['crosses a shared uplink about once', true, 1.45 * 125_000],
+])('the backlog of a shop behind NAT %s', async (_, isShared, withinMs) => {
+  hideShop();
+  const cluster = createCluster();
+  onTestFinished(cluster.close);
+  const [a, b] = [await cluster.openReplica({ id: 'a' }), await cluster.openReplica({ id: 'b' })];
+  const shop = await cluster.openReplica({ id: 'shop', peers: ['a', 'b'] });
+  cluster.setLink(isShared ? shop : [shop, a], { bytesPerSecond: 16_000, delayMs: 40 });
+  if (!isShared) cluster.setLink([shop, b], { bytesPerSecond: 2_000_000, delayMs: 40 });
+  for (let i = 0; i < 10; i++)
+    await shop
+      .session()
+      .put('tea', `${i}`)
+      .then(() => cluster.advance(2_000));
+  await fill(shop, 'stock/', 2_000);
+  await pass(cluster, withinMs);
+  expect([await countAt(a, 'stock/'), await countAt(b, 'stock/')]).toEqual([2_000, 2_000]);
+});

@@ -17,6 +17,7 @@ REFUSALS = frozenset(
         "ERR_BEHIND",
         "ERR_PROCEDURE",
         "ERR_CORRUPT",
+        "ERR_PARTIAL",
         "ERR_UNKNOWN_METHOD",
     ]
 )

@@ -12,7 +12,7 @@ const MEMORY_MS_MIN = 30_000;
  */
 const DETOUR_MS = { min: 60, max: 700 };
 /** A queue grows and shrinks. The delay is a path if so many short periods agree within this part of it. */
-const STEADY = { periods: 3, periodMs: 1_500, roundTrips: 5, part: 1 / 8 };
+const STEADY = { periods: 3, tries: 4, periodMs: 1_500, roundTrips: 5, part: 1 / 8 };
 
 interface Period {
   readonly begunAt: number;
@@ -28,6 +28,8 @@ export class BaseDelay {
   ms = 0;
   #periods: Period[] = [];
   #begun = 0;
+  /** The periods in a row that have looked like a detour. If they do not agree soon, the delay is a queue or jitter. */
+  #detours = 0;
   /** Follows the shortest round trip ever, so that the queue of other traffic cannot make the probes rare. */
   #periodMs = Number.POSITIVE_INFINITY;
 
@@ -37,7 +39,7 @@ export class BaseDelay {
     if (current === undefined) return false;
     const usualMs = this.#begun === 1 ? FIRST_PART * this.#periodMs : this.#periodMs;
     const shortMs = Math.max(STEADY.periodMs, STEADY.roundTrips * current.shortestMs);
-    const isInDoubt = hasSlowed || this.#isDetour(current.shortestMs);
+    const isInDoubt = this.#detours < STEADY.tries && (hasSlowed || this.#isDetour(current.shortestMs));
     return Math.abs(now - current.begunAt) >= (isInDoubt ? Math.min(shortMs, usualMs) : usualMs);
   }
 
@@ -52,6 +54,7 @@ export class BaseDelay {
     const recent = this.#periods.slice(-STEADY.periods).map(({ shortestMs }) => shortestMs);
     const least = Math.min(...recent);
     const isSteady = recent.length === STEADY.periods && Math.max(...recent) - least <= STEADY.part * (least - this.ms);
+    this.#detours = this.#isDetour(recent.at(-1) ?? this.ms) ? this.#detours + 1 : 0;
     if (isSteady && this.#isDetour(least)) this.#periods = this.#periods.slice(-STEADY.periods);
     this.#begun += 1;
     this.#periods.push({ begunAt: now, shortestMs: Number.POSITIVE_INFINITY });

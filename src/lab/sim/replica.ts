@@ -6,6 +6,7 @@ import type { ClusterTerms } from '../../kv/core/messages/messages.js';
 import type { CoreLimits } from '../../kv/core/model/limits.js';
 import type { FlushedStorage } from '../../kv/core/ports/storage.js';
 import { Replica } from '../../kv/core/replica/replica.js';
+import type { DiskChecks } from '../../kv/driver/disk-room.js';
 import { Driver } from '../../kv/driver/driver.js';
 import type { DriverSettings } from '../../kv/driver/settings.js';
 import { type KvOperation, kvMachineWith } from '../../kv/machine/kv.js';
@@ -26,6 +27,8 @@ export interface SimReplicaSpec {
   readonly procedures?: Procedures;
   /** Called with the new origin when the replica takes another incarnation. */
   readonly onReincarnate?: (origin: Origin) => void;
+  /** Absent: the disk passes every test. */
+  readonly testWrite?: DiskChecks['testWrite'];
   /** Receives log messages; absent: they are dropped. */
   readonly log?: Log;
   /** The replica's group; absent: none. */
@@ -47,6 +50,7 @@ export function startReplica(host: ReplicaHost, spec: SimReplicaSpec): Driver {
     timers: process,
     log: spec.log ?? SILENT_LOG,
     settings,
+    testWrite: spec.testWrite,
     onShutdown: () => host.end(),
     reincarnate: (done, latest, id) => {
       origin = originOf(id, Math.max(latest, incarnationOf(origin)) + 1);

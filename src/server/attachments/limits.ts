@@ -31,6 +31,10 @@ export const UNSENT_MS = 25_000;
 /** How long one attachment is replicated before the next gets its turn. */
 export const TURN_MS = 5_000;
 
+/** A peer that needs this much longer for the content it lacks lets another try a turn. A rate counts as higher by this factor. */
+export const BACKLOG_MS = 60_000;
+export const FASTER_FACTOR = 1.25;
+
 /** On a limited link, a piece has at most the bytes of this time. */
 export const LIMITED_PIECE_MS = 1_000;
 

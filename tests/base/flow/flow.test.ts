@@ -107,6 +107,18 @@ describe('a flow', () => {
     expect(rates(90_000, 150_000)[0]).toBeGreaterThan(200);
   });
 
+  test.each([5_000, 9_000, 14_000])('takes a steady delay from %i ms on for a longer path within seconds', (from) => {
+    const roundTripMs = (now: number): number => (now > from ? 300 : 30);
+    const { rates } = transfer({ bytesPerMs: () => 250, roundTripMs }, OPTIONS, 40_000);
+    expect(rates(from + 12_000, from + 20_000)[0]).toBeGreaterThan(200);
+  });
+
+  test('keeps yielding to a short queue that grows and shrinks', () => {
+    const roundTripMs = (now: number): number => (now > 5_000 ? 250 + (now % 8_000) / 20 : 30);
+    const { rates } = transfer({ bytesPerMs: () => 250, roundTripMs }, OPTIONS, 30_000);
+    expect(rates(12_000, 30_000)[0]).toBeLessThan(250 / 10);
+  });
+
   test('follows a rate that falls and rises', () => {
     const bytesPerMs = (now: number): number => (now > 30_000 && now < 150_000 ? 8 : 1_000);
     const { rates, delayMs } = transfer({ bytesPerMs, roundTripMs: () => 600 }, OPTIONS, 200_000);

@@ -31,6 +31,37 @@ describe.skipIf(!hasChromium)('the console', () => {
   const open = browserForAll();
   const consoleOf = async (...words) => open((await running(['console', ...words])).first.console);
 
+  test('a paused link is neither up nor failing, at both of its ends', async () => {
+    const replicas = [];
+    for (const id of ['1', '2', '3'])
+      replicas.push(await server(id, '--in-memory', ...replicas.flatMap((it) => ['--peer', `${it.id}=${it.at}`])));
+    const [one, two] = replicas;
+    const tab = await consoleOf('--at', one.at);
+    await tab.shows('.tile dd', ['3 of 3 up', '3 of 3 up', 'in sync', 'none']);
+    for (const [change, state] of [
+      [['--rate', '20kB'], 'throttled'],
+      [['--pause'], 'paused'],
+    ]) {
+      await run(['throttle', '2', ...change, '--at', one.at]);
+      await tab.shows('.tile dd', ['3 of 3 up', `2 of 3 up, 1 ${state}`, 'in sync', 'none']);
+      expect(await tab.page.locator(`.lines .${state}`).count()).toBe(1);
+      for (const [id, peer] of ['12', '21']) {
+        await tab.select(id);
+        await tab.shows('.links li', [
+          new RegExp(`^Link to ${peer}\\s*${state}.*limited to 20 kB/s`, 's'),
+          /^Link to 3\s*up/,
+        ]);
+      }
+      const atPeer = state === 'paused' ? /^paused-by 1$/m : /^throttled-by 1 20 kB\/s$/m;
+      await expect.poll(async () => (await run(['status', '--at', two.at])).out, { timeout: 60_000 }).toMatch(atPeer);
+    }
+
+    await run(['throttle', '3', '--pause', '--at', two.at]);
+    const session = (await clientOf([one.at])).session();
+    for (const key of 'abcd') await session.put(key, 'x');
+    await tab.shows('.replica .label', [/^1 in sync/, /^2 paused, 4 writes behind/, /^3 in sync/]);
+  });
+
   test('a newcomer partitions a cluster, causes a conflict, heals it, and restores the lost write', async () => {
     const { first } = await running(['cluster', '3', '--console']);
     const tab = await open(first.console);
@@ -55,6 +86,7 @@ describe.skipIf(!hasChromium)('the console', () => {
 
     await tab.click('Cut the link between 1 and 3');
     await tab.shows('.tile dd', ['3 of 3 up', '2 of 3 up', 'in sync', 'none']);
+    await tab.shows('.links .hint', Array(2).fill(/KiB received since its start$/));
     await page.locator('.handle').last().focus();
     await page.keyboard.press('Enter');
     await tab.shows('.tile dd', ['3 of 3 up', '1 of 3 up', 'in sync', 'none']);

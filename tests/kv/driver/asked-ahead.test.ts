@@ -33,6 +33,7 @@ function pullFive(isTaken: (batch: number) => boolean): { readonly events: reado
       done(succeed(taken ? to.integrate(peer, request, batch, 0) : { kind: 'integrated', more: true, fresh: false }));
     },
     interrupted: nothing,
+    diskRefusal: () => null,
     push: nothing,
     copied: nothing,
     pullEnded: nothing,

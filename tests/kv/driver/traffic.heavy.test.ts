@@ -1,5 +1,10 @@
+import { crc32 } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { COMPACT_PERIOD_MS, HEARTBEAT_MS } from '../../../src/base/limits.js';
+import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
+import { DurableStorage } from '../../../src/kv/storage/durable.js';
+import { FaultyDirectory } from '../../../src/lab/sim/disk/faulty-directory.js';
+import { MemoryTable } from '../../../src/lab/sim/disk/memory-table.js';
 import { FrameHistory } from '../../../src/net/frame-history.js';
 import { FRAME_BYTES_MAX } from '../../../src/net/limits.js';
 import { BinaryWriter } from '../../../src/net/thrift.js';
@@ -15,8 +20,17 @@ const MONTH = 30 * 24 * 60 * MINUTE;
 const PACKET_BYTES = 22 + 52 + 26;
 const DELAY_MS = 100;
 
-function story({ ids = 'a', isReachable = false, areLinked = true } = {}) {
+function story({ ids = 'a', isReachable = false, areLinked = true, withDisk = '' } = {}) {
   const world = new World();
+  const disk = new FaultyDirectory(1);
+  world.testWrite = () => (disk.capacityBytes === 0 ? 'no space' : null);
+  const durable = () =>
+    new DurableStorage({
+      directory: disk,
+      table: new MemoryTable(),
+      codec: kvOperationCodec,
+      checksum: (bytes) => crc32(bytes),
+    });
   const meter = { bytes: 0 };
   const connect = world.network.connect.bind(world.network);
   world.network.connect = (from, address) => {
@@ -45,7 +59,8 @@ function story({ ids = 'a', isReachable = false, areLinked = true } = {}) {
     return connection;
   };
 
-  const start = (id) => world.start(id, SETTINGS, { ...TERMS, clock: 'hybrid' });
+  const start = (id) =>
+    world.start(id, SETTINGS, { ...TERMS, clock: 'hybrid' }, null, id === withDisk ? durable() : undefined);
   const van = start('van');
   const office = [...ids].map(start);
   if (areLinked)
@@ -92,7 +107,7 @@ function story({ ids = 'a', isReachable = false, areLinked = true } = {}) {
   };
   put();
   world.sleep(MINUTE);
-  return { world, van, office, meter, put, delayOf, trickle, monthlyMb };
+  return { disk, world, van, office, meter, put, delayOf, trickle, monthlyMb };
 }
 
 /* Each figure is the measured one. The test fails if it grows by a tenth. */
@@ -182,5 +197,27 @@ test.each([1, 180])(
     world.sleep(MINUTE);
     expect((meter.bytes - before) / 200_000).toBeLessThan(1.3);
     expect(office.map((server) => world.status(server).links.at(-1))).toMatchObject(Array(3).fill({ oneWay: 'in' }));
+  },
+);
+
+test.each([
+  ['van', false],
+  ['van', true],
+  ['a', false],
+  ['a', true],
+])(
+  'a full disk at %s costs under 50 MB a month, and sync resumes within a minute (reachable: %s)',
+  (withDisk, isReachable) => {
+    const { disk, world, van, office, put, delayOf, trickle, monthlyMb } = story({ withDisk, isReachable });
+    const [full, writer] = withDisk === 'van' ? [van, office[0]] : [office[0], van];
+    trickle(MINUTE, 5);
+    disk.capacityBytes = 0;
+    put(writer, 500_000);
+    expect(monthlyMb(30_000, () => put(writer))).toBeLessThan(50);
+    expect(world.status(writer).notices.join()).toContain('cannot store them');
+
+    const key = put(writer);
+    disk.heal();
+    expect(delayOf(key, [full])).toBeLessThan(MINUTE);
   },
 );

@@ -45,6 +45,8 @@ export class World {
   readonly said: string[] = [];
   /** The limits of the replicas that start from now on, where they differ from a server's. */
   limits: Partial<CoreLimits> = {};
+  /** The test of the disk, for the replicas that start from now on. */
+  testWrite: ((bytes: number) => string | null) | undefined;
   readonly #calls = new Map<string, number>();
   #clientTime = 0;
 
@@ -84,6 +86,7 @@ export class World {
       settings: { ...DEFAULT_SETTINGS, ...settings },
       maxDriftMs: maxDriftMs === 'default' ? undefined : maxDriftMs,
       limits: this.limits,
+      testWrite: this.testWrite,
       storage,
       log: { info: say, warn: say },
     });

@@ -96,3 +96,20 @@ test.each([
     codes,
   );
 });
+
+const withThrottle = (record, throttle) => ({ ...record, sighting: { ...record.sighting, ...throttle } });
+
+test('a member is throttled if either end has limited each path to it', () => {
+  const records = [sees('depot', 'till'), withThrottle(sees('till', 'depot'), { bytesPerSecond: 5_000 })];
+  expect(tillAfter(3, ...records)).toMatchObject({ state: 'throttled', codes: [] });
+  expect(tillAfter(3, ...records, sees('depot', 'van'), sees('van', 'till')).state).toBe('connected');
+});
+
+test('a paused member is behind since its last relay failed, and one that is cut off beside it is absent', () => {
+  const paused = (id) => withThrottle(sees('depot', id, DAY_MS, DAY_MS), { isPaused: true });
+  const lostAt = 3 * DAY_MS - 5_000;
+  const relay = [sees('depot', 'van'), sees('van', 'till', lostAt, lostAt)];
+  expect(tillAfter(3, paused('till'), ...relay)).toMatchObject({ state: 'paused', behindMs: 5_000 });
+  expect(tillAfter(3, paused('van'), sees('van', 'till')).state).toBe('paused');
+  expect(tillAfter(3, paused('van'), sees('van', 'till'), sees('depot', 'till', lostAt)).state).toBe('absent');
+});

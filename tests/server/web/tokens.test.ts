@@ -165,20 +165,23 @@ describe('a token', () => {
     published = ['old'];
     expect([await outcome('old'), await outcome('next'), await outcome('next'), fetches]).toEqual([
       'ana',
-      'ERR_DENIED',
-      'ERR_DENIED',
+      'ERR_CONN',
+      'ERR_CONN',
       2,
     ]);
     published = ['next'];
     vi.advanceTimersByTime(31_000);
-    expect([await outcome('next'), await outcome('old')]).toEqual(['ana', 'ERR_DENIED']);
+    expect([await outcome('next'), await outcome('old')]).toEqual(['ana', 'ERR_CONN']);
+    // Only a fresh fetch shows that a key is not about to be published.
+    vi.advanceTimersByTime(31_000);
+    expect(await outcome('old')).toBe('ERR_DENIED');
     published = null;
     vi.advanceTimersByTime(3_600_000);
     expect([await outcome('next'), await outcome('next'), await outcome('old'), fetches]).toEqual([
       'ana',
       'ana',
       'ERR_CONN',
-      4,
+      5,
     ]);
   });
 });

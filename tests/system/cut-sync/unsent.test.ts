@@ -100,3 +100,39 @@ test('a replica that has never had a peer counts nothing', async () => {
   await cluster.advance(DAY);
   expect(await unsentAt(kiosk)).toEqual(NOTHING);
 });
+
+describe('writes that the office has had', () => {
+  async function delivered() {
+    const story = await awayFor(0);
+    story.cluster.heal();
+    await story.cluster.converge();
+    await story.cluster.advance(MINUTE);
+    expect(await unsentAt(story.van)).toEqual(NOTHING);
+    return story;
+  }
+
+  test('count again once it has lost them, also after a restart, until it has them back', async () => {
+    const { cluster, office, van } = await delivered();
+    await cluster.restart(office, { erase: true });
+    await cluster.advance(20_000);
+    cluster.partition(van);
+    const restarted = await cluster.restart(van);
+    await cluster.advance(MINUTE);
+    expect(await unsentAt(restarted)).toEqual({ unsent: expect.toSatisfy((it) => it > 150), hasNotice: true });
+
+    cluster.heal();
+    await cluster.converge();
+    await cluster.advance(MINUTE);
+    expect(await unsentAt(restarted)).toEqual(NOTHING);
+  });
+
+  test('do not count again if it has only restarted, or is switched off', async () => {
+    const { cluster, office, van } = await delivered();
+    const again = await cluster.restart(office);
+    await cluster.advance(MINUTE);
+    await again.close();
+    const restarted = await cluster.restart(van);
+    await cluster.advance(MINUTE);
+    expect(await unsentAt(restarted)).toEqual(NOTHING);
+  });
+});

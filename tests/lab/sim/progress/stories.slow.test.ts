@@ -22,6 +22,7 @@ describe('sync under faults that never end', () => {
     [6165, 'the requests for an upload from behind NAT are queued behind a download'],
     [129270069, 'a batch that is pushed from behind NAT takes longer than the timeout of a part'],
     [7388, 'a snapshot begins again, and is not stalled'],
+    [134310854, 'a sender visits for seconds at a time, and is not stalled'],
     [7082, 'a third replica passes on the writes of a blocked one'],
   ])('makes progress in seed %i, in which %s', (seed) => {
     expect(judge(drawStory(seed)).violations).toEqual([]);

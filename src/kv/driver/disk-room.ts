@@ -31,6 +31,11 @@ export class DiskRoom {
     this.#clock = clock;
   }
 
+  /** True from a failed flush until the disk has passed its test. Nothing is pulled meanwhile. */
+  get isFailing(): boolean {
+    return this.#testBytes !== null;
+  }
+
   flushFailed(): void {
     const { bytes, at } = this.#passed;
     const isRelapse = Math.abs(this.#clock.now() - at) < RELAPSE_MS;

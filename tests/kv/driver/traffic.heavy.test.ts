@@ -215,6 +215,7 @@ test.each([
     put(writer, 500_000);
     expect(monthlyMb(30_000, () => put(writer))).toBeLessThan(50);
     expect(world.status(writer).notices.join()).toContain('cannot store them');
+    expect(world.status(writer).links[0].lastError).toBeNull();
 
     const key = put(writer);
     disk.heal();

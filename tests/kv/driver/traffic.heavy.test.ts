@@ -214,8 +214,9 @@ test.each([
     disk.capacityBytes = 0;
     put(writer, 500_000);
     expect(monthlyMb(30_000, () => put(writer))).toBeLessThan(50);
-    expect(world.status(writer).notices.join()).toContain('cannot store them');
-    expect(world.status(writer).links[0].lastError).toBeNull();
+    const { notices, links } = world.answer((done) => writer.driver.status(done)).value;
+    expect(notices.join()).toContain('cannot store them');
+    expect(links[0].lastError).toBeNull();
 
     const key = put(writer);
     disk.heal();

@@ -145,7 +145,9 @@ export class Contact {
     // The private address of a peer behind NAT may belong to another machine in this network.
     const isUnreached = mayBeElsewhere(this.#lastError);
     const isPushed = this.#peerPushedAt !== null && this.#now - this.#peerPushedAt < 2 * IDLE_PULL_MS_MAX;
-    return isUnreached && (isPushed || this.isPeerFull) && (this.wasAsked(PRESENT_MS) || this.isReceiving) ? 'in' : null;
+    return isUnreached && (isPushed || this.isPeerFull) && (this.wasAsked(PRESENT_MS) || this.isReceiving)
+      ? 'in'
+      : null;
   }
 
   /** True while the peer makes no request because it is still receiving the last reply. */

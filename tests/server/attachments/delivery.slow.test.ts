@@ -18,6 +18,14 @@ import {
   webOf,
 } from './support.js';
 
+/** Carries the HTTP requests of devices, so that a test can spy on them. */
+const http = vi.hoisted(() => ({ fetch: undefined }));
+vi.mock('../../../src/net/dial-http.js', async (importOriginal) => {
+  const original = await importOriginal();
+  http.fetch = (url, init) => original.dialedFetch(new URL(url), init);
+  return { ...original, dialedFetch: (url, init) => http.fetch(`${url}`, init) };
+});
+
 /** A server behind a link. `restore` goes back to the last `backup`. */
 async function shop(access = {}) {
   const state = { dataDir: folder(), copy: folder() };
@@ -54,11 +62,11 @@ const bytesAt = async (from, key, options) => (await until(() => from.get(key)))
 
 /** Passes the requests for attachments to `intercept`, which may answer them itself. */
 function intercepting(intercept) {
-  const { fetch } = globalThis;
+  const { fetch } = http;
   const spy = vi
-    .spyOn(globalThis, 'fetch')
+    .spyOn(http, 'fetch')
     .mockImplementation(async (url, init) =>
-      String(url).includes('/attachments?') ? intercept(init, () => fetch(url, init), url) : fetch(url, init),
+      url.includes('/attachments?') ? intercept(init, () => fetch(url, init), url) : fetch(url, init),
     );
   onTestFinished(() => spy.mockRestore());
   return spy;

@@ -23,7 +23,7 @@ const programs = {
 
   /** Downloads the sales on a device, or uploads so many photos. Prints the path of each request that is answered. */
   async transfer({ photos, ...options }) {
-    subscribe('undici:request:trailers', ({ request }) => console.log(request.path));
+    subscribe('http.client.response.finish', ({ request }) => console.log(request.path));
     const { openDevice, withAttachments } = await library('device');
     const device = await openDevice({ name: 'pad', dataDir: 'pad', attachments: withAttachments(), ...options });
     for (let i = 0; i < photos; i++) await device.attachments('photo/').put(`${i}`, randomBytes(4_000_000));

@@ -1,4 +1,4 @@
-import { BaristaError } from '../base/errors.js';
+import type { BaristaError } from '../base/errors.js';
 import { badLine, type Entry, type EntryFormat, type TextLine, type TextPage, together } from './entry.js';
 import { type CsvForm, csvEntries } from './entry-csv.js';
 import { jsonEntry } from './entry-jsonl.js';
@@ -7,7 +7,7 @@ import { ScriptBytes } from './script-bytes.js';
 export interface EntryForm extends CsvForm {
   /** The format; null to detect it from the content. */
   readonly format: EntryFormat | null;
-  /** The encoding; null: that of the byte-order mark, else UTF-8. */
+  /** The encoding of a file without a byte-order mark; null: UTF-8. */
   readonly encoding: string | null;
 }
 
@@ -26,8 +26,7 @@ export async function* readEntries(
   chunks: AsyncIterable<Uint8Array>,
   form: EntryForm,
 ): AsyncGenerator<readonly Entry[]> {
-  const decoded = form.encoding === null ? chunks : decodedFrom(chunks, form.encoding);
-  const pages = textPages(new ScriptBytes(decoded, ENTRY_BYTES_MAX));
+  const pages = textPages(new ScriptBytes(chunks, ENTRY_BYTES_MAX, form.encoding));
   for (let page = await pages.next(); page.done !== true; page = await pages.next()) {
     const first = page.value.find(({ text }) => text.trim() !== '');
     if (first === undefined) continue;
@@ -70,21 +69,4 @@ async function* jsonEntries(pages: AsyncIterable<TextPage>, form: EntryForm): As
 
 function* jsonEntriesOf(page: TextPage, form: EntryForm): Generator<Entry> {
   for (const { number, text } of page) if (text.trim() !== '') yield jsonEntry(number, text, form);
-}
-
-/** Converts text from another encoding to UTF-8. */
-async function* decodedFrom(chunks: AsyncIterable<Uint8Array>, encoding: string): AsyncGenerator<Uint8Array> {
-  const decoder = new TextDecoder(encoding, { fatal: true });
-  const decode = (chunk?: Uint8Array): Uint8Array => {
-    try {
-      return Buffer.from(decoder.decode(chunk, { stream: chunk !== undefined }));
-    } catch (thrown) {
-      throw new BaristaError('ERR_SYNTAX', `it is not valid ${encoding}`, {
-        cause: thrown,
-        advice: 'Specify the correct --encoding, or omit it for UTF-8.',
-      });
-    }
-  };
-  for await (const chunk of chunks) yield decode(chunk);
-  yield decode();
 }

@@ -16,7 +16,7 @@ const NOT_UTF8 =
 
 /**
  * Reads the lines of a text file: a script, a recorded history, or the operations of a batch. The encoding is that of
- * the byte-order mark, or else UTF-8. Lines may end with LF, CRLF or CR.
+ * the byte-order mark, or else the named one, or else UTF-8. Lines may end with LF, CRLF or CR.
  *
  * A line is available as soon as its end has arrived, and nothing is read before it is requested. At most one line and
  * one chunk are in memory.
@@ -37,9 +37,9 @@ export class ScriptBytes implements ScriptSource {
   #unreadable: BaristaError | null = null;
   readonly #lineBytesMax: number;
 
-  constructor(chunks: AsyncIterable<Uint8Array>, lineBytesMax = LINE_BYTES_MAX) {
+  constructor(chunks: AsyncIterable<Uint8Array>, lineBytesMax = LINE_BYTES_MAX, encoding: string | null = null) {
     this.#lineBytesMax = lineBytesMax;
-    this.#chunks = withLineFeeds(asUtf8(chunks), lineBytesMax);
+    this.#chunks = withLineFeeds(asUtf8(chunks, encoding), lineBytesMax);
   }
 
   /** Yields all lines, one after the other. */
@@ -95,6 +95,8 @@ export class ScriptBytes implements ScriptSource {
     } catch (thrown) {
       if (!(thrown instanceof BaristaError) || thrown.code !== 'ERR_SYNTAX') throw thrown;
       this.#unreadable = thrown;
+      // The beginning of the faulty line must not pass for a line.
+      this.#drop();
       return { done: true, value: undefined };
     }
   }

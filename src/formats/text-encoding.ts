@@ -6,6 +6,7 @@ import { fileTooLarge } from '../net/tls/limited-file.js';
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 const TO_UTF8 = 'Save it as UTF-8, or convert it: iconv -f ENCODING -t UTF-8.';
+const OTHER_ENCODING = 'Specify the correct --encoding, or omit it for UTF-8.';
 
 /** A file type, recognized by its first bytes. If `encoding` is null the file is rejected, with advice. */
 interface Form {
@@ -37,31 +38,77 @@ const FORMS: readonly Form[] = [
 ];
 
 /**
- * Converts the text of a file to UTF-8 without a byte-order mark. Text without a mark stays as it is. Throws ERR_SYNTAX
- * if the file is not text.
+ * Converts the text of a file to UTF-8 without a byte-order mark. The encoding is that of the mark, or else `named`.
+ * Text with neither stays as it is. If the file is not such text, this yields what precedes the fault, and then throws
+ * ERR_SYNTAX.
  */
-export async function* asUtf8(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  let head: Buffer | null = Buffer.alloc(0);
-  let decode: ((chunk?: Uint8Array) => Uint8Array) | null = null;
-  for await (const chunk of chunks) {
-    if (head === null) {
-      yield decode === null ? chunk : decode(chunk);
-      continue;
+export async function* asUtf8(
+  chunks: AsyncIterable<Uint8Array>,
+  named: string | null = null,
+): AsyncGenerator<Uint8Array> {
+  const rest = chunks[Symbol.asyncIterator]();
+  try {
+    const head = await headOf(rest);
+    const form = FORMS.find(({ mark }) => mark.every((byte, at) => byte === head[at]));
+    if (form?.encoding === null) throw new BaristaError('ERR_SYNTAX', form.what, { advice: form.advice });
+    const encoding = form?.encoding ?? named;
+    if (encoding === null && head.length > 1 && (head[0] === 0) !== (head[1] === 0)) {
+      const message = 'it seems to be UTF-16, but has no byte-order mark';
+      throw new BaristaError('ERR_SYNTAX', message, { advice: TO_UTF8, reason: 'unmarked-utf16' });
     }
-    head = Buffer.concat([head, chunk]);
-    // This waits only while the bytes may be the beginning of a mark, since a program may write one line and wait for
-    // its result.
-    if (FORMS.some(({ mark }) => mark.length > (head?.length ?? 0) && head?.every((byte, at) => byte === mark[at])))
-      continue;
-    decode = decoderOf(head);
-    yield decode === null ? head : decode(head);
-    head = null;
+    const all = following(head.subarray(form?.mark.length), rest);
+    // UTF-8 is validated by the line reader, which can continue after a bad line.
+    if (encoding === null || encoding === 'utf-8') yield* all;
+    else if (form === undefined) yield* decoded(all, encoding, `it is not valid ${encoding}`, OTHER_ENCODING);
+    else yield* decoded(all, encoding, 'it has a UTF-16 byte-order mark, but is not valid UTF-16', TO_UTF8);
+  } finally {
+    await rest.return?.();
   }
-  if (head !== null && head.length > 0) {
-    decode = decoderOf(head);
-    yield decode === null ? head : decode(head);
+}
+
+/**
+ * Reads the first bytes. It waits only while they may be the beginning of a mark, since a program may write one line
+ * and wait for its result.
+ */
+async function headOf(chunks: AsyncIterator<Uint8Array>): Promise<Buffer> {
+  let head = Buffer.alloc(0);
+  while (FORMS.some(({ mark }) => mark.length > head.length && head.every((byte, at) => byte === mark[at]))) {
+    const next = await chunks.next();
+    if (next.done === true) break;
+    head = Buffer.concat([head, next.value]);
   }
-  if (decode !== null) yield decode();
+  return head;
+}
+
+async function* following(head: Uint8Array, rest: AsyncIterator<Uint8Array>): AsyncGenerator<Uint8Array> {
+  if (head.length > 0) yield head;
+  yield* { [Symbol.asyncIterator]: () => rest };
+}
+
+async function* decoded(
+  chunks: AsyncIterable<Uint8Array>,
+  encoding: string,
+  fault: string,
+  advice: string,
+): AsyncGenerator<Uint8Array> {
+  // The decoder of Node.js lacks most syllables of Korean, and garbles them without an error.
+  const { TextDecoder } = await import('@exodus/bytes/encoding.js');
+  const strict = new TextDecoder(encoding, { fatal: true, ignoreBOM: true });
+  // A strict decoder does not report where it failed, so a lenient one supplies the text before the fault.
+  const lenient = new TextDecoder(encoding, { ignoreBOM: true });
+  function* decode(chunk?: Uint8Array): Generator<Uint8Array> {
+    const options = { stream: chunk !== undefined };
+    const text = lenient.decode(chunk, options);
+    try {
+      strict.decode(chunk, options);
+    } catch (cause) {
+      yield Buffer.from(text.slice(0, text.indexOf('\ufffd')));
+      throw new BaristaError('ERR_SYNTAX', fault, { cause, advice });
+    }
+    yield Buffer.from(text);
+  }
+  for await (const chunk of chunks) yield* decode(chunk);
+  yield* decode();
 }
 
 /** Reads a whole text file in the same way. Rejects with ERR_OPTION if it has more than `bytesMax` bytes. */
@@ -76,41 +123,6 @@ export async function readUtf8(path: string, bytesMax: number): Promise<Buffer> 
   return Buffer.concat(chunks);
 }
 
-/** Returns a decoder for the file; null if its bytes need no conversion. */
-function decoderOf(head: Buffer): ((chunk?: Uint8Array) => Uint8Array) | null {
-  const form = FORMS.find(({ mark }) => mark.every((byte, at) => byte === head[at]));
-  if (form === undefined) {
-    if (head.length < 2 || (head[0] === 0) === (head[1] === 0)) return null;
-    const message = 'it seems to be UTF-16, but has no byte-order mark';
-    throw new BaristaError('ERR_SYNTAX', message, { advice: TO_UTF8, reason: 'unmarked-utf16' });
-  }
-  const { encoding, what, advice } = form;
-  if (encoding === null) throw unreadable(what, advice);
-  if (encoding === 'utf-8') return withoutMark(form.mark.length);
-  const decoder = new TextDecoder(encoding, { fatal: true });
-  return (chunk) => {
-    try {
-      return Buffer.from(chunk === undefined ? decoder.decode() : decoder.decode(chunk, { stream: true }));
-    } catch (thrown) {
-      throw unreadable('it has a UTF-16 byte-order mark, but is not valid UTF-16', TO_UTF8, thrown);
-    }
-  };
-}
-
-/** Strips the first bytes. UTF-8 validation is left to the line reader. */
-function withoutMark(bytes: number): (chunk?: Uint8Array) => Uint8Array {
-  let left = bytes;
-  return (chunk = new Uint8Array()) => {
-    const rest = chunk.subarray(left);
-    left = 0;
-    return rest;
-  };
-}
-
-function unreadable(what: string, advice: string, cause?: unknown): BaristaError {
-  return new BaristaError('ERR_SYNTAX', what, { cause, advice });
-}
-
 /**
  * Converts CR line endings to LF if the text has no line feeds. In a text with both, a bare carriage return is an
  * ordinary character. After `heldMax` bytes without a line feed, the text counts as having none.
@@ -119,24 +131,30 @@ export async function* withLineFeeds(chunks: AsyncIterable<Uint8Array>, heldMax:
   let held: Uint8Array[] = [];
   let heldBytes = 0;
   let ends: 'unknown' | 'feeds' | 'returns' = 'unknown';
-  for await (const chunk of chunks) {
-    if (ends === 'feeds') yield chunk;
-    else if (ends === 'returns') yield feedsFor(chunk);
-    else {
-      if (chunk.includes(LINE_FEED)) ends = 'feeds';
-      else if (heldBytes + chunk.length > heldMax && heldBytes > 0) ends = 'returns';
-      if (heldBytes === 0 && (ends === 'feeds' || !chunk.includes(CARRIAGE_RETURN))) {
-        yield chunk;
-        continue;
+  try {
+    for await (const chunk of chunks) {
+      if (ends === 'feeds') yield chunk;
+      else if (ends === 'returns') yield feedsFor(chunk);
+      else {
+        if (chunk.includes(LINE_FEED)) ends = 'feeds';
+        else if (heldBytes + chunk.length > heldMax && heldBytes > 0) ends = 'returns';
+        if (heldBytes === 0 && (ends === 'feeds' || !chunk.includes(CARRIAGE_RETURN))) {
+          yield chunk;
+          continue;
+        }
+        held.push(chunk);
+        heldBytes += chunk.length;
+        if (ends === 'unknown') continue;
+        for (const heldChunk of held) yield ends === 'feeds' ? heldChunk : feedsFor(heldChunk);
+        held = [];
       }
-      held.push(chunk);
-      heldBytes += chunk.length;
-      if (ends === 'unknown') continue;
-      for (const heldChunk of held) yield ends === 'feeds' ? heldChunk : feedsFor(heldChunk);
-      held = [];
     }
+  } catch (thrown) {
+    // The lines before a fault are still read.
+    yield* held.map(feedsFor);
+    throw thrown;
   }
-  for (const heldChunk of held) yield feedsFor(heldChunk);
+  yield* held.map(feedsFor);
 }
 
 function feedsFor(chunk: Uint8Array): Uint8Array {

@@ -229,3 +229,27 @@ test('the records before one with a quote too many are read', async () => {
     'ERR_SYNTAX line 5: a quoted field has no closing quote',
   ]);
 });
+
+describe('named encodings', () => {
+  test('code page 949 has all Korean syllables', async () => {
+    const file = Buffer.concat([Buffer.from('key,value\r\n1,'), Buffer.from('8c63bee4b2e1', 'hex')]);
+    expect(await read(file, { encoding: 'windows-949' })).toEqual([['1', '똠얌꿍']]);
+  });
+
+  test('a byte-order mark overrides the name', async () => {
+    expect(await read(`\ufeff${CSV}`, { encoding: 'windows-1252' })).toEqual(MENU);
+  });
+
+  test.for([
+    ['shift_jis', (text) => Buffer.from(text), [0x81, 0x20]],
+    ['utf-16le', (text) => Buffer.from(text, 'utf16le'), [0x00, 0xdc]],
+    ['utf-16be', utf16be, [0xdc, 0x00]],
+  ])('a bad byte in %s names its line, and no part of that line is loaded', async ([encoding, encoded, bad]) => {
+    for (const ending of ['\n', '\r\n', '\r'])
+      for (let length = 0; length < 16; length++) {
+        const before = encoded(['key,value', 'a,1', `b,${'9'.repeat(length)}`].join(ending));
+        const file = Buffer.concat([before, Buffer.from(bad), encoded(`${ending}c,3${ending}`)]);
+        expect(await read(file, { encoding })).toEqual([['a', '1'], `ERR_SYNTAX line 3: it is not valid ${encoding}`]);
+      }
+  });
+});

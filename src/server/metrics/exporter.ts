@@ -24,6 +24,7 @@ export const PROCESS_METRICS = [
 
 /** How often the delay of the event loop is measured, in milliseconds. */
 const DELAY_EVERY_MS = 50;
+const SAMPLED_LAG = /^nodejs_eventloop_lag_(p99|max)_seconds$/;
 
 /** Writes metrics in the format of Prometheus. */
 export class Exporter {
@@ -37,7 +38,8 @@ export class Exporter {
     for (const name of PROCESS_METRICS) {
       const metric = all.getSingleMetric(name);
       // Not every platform has all of them.
-      if (metric !== undefined) this.#registry.registerMetric(metric);
+      if (metric !== undefined)
+        this.#registry.registerMetric(SAMPLED_LAG.test(name) ? withoutInterval(name, metric) : metric);
     }
   }
 
@@ -61,4 +63,16 @@ export class Exporter {
     };
     return { name, get } as unknown as prom.Metric;
   }
+}
+
+/** Node.js records the whole time between two samples. Only the part beyond the interval is lag. */
+function withoutInterval(name: string, metric: prom.Metric): prom.Metric {
+  const get = async () => {
+    const { values, ...rest } = await metric.get();
+    return {
+      ...rest,
+      values: values.map((one) => ({ ...one, value: Math.max(0, one.value - DELAY_EVERY_MS / 1_000) })),
+    };
+  };
+  return { name, get } as unknown as prom.Metric;
 }

@@ -2,7 +2,7 @@ import { BaristaError } from '../base/errors.js';
 import { formatCount } from '../base/printable.js';
 import type { Scan, Session } from '../client/library.js';
 import { untilOf } from './entry-json.js';
-import { entryText, type WrittenForm } from './entry-text.js';
+import type { EntryLayout } from './entry-text.js';
 
 /** The size, in characters, at which text is written. */
 const CHUNK_CHARS = 64 * 1024;
@@ -23,7 +23,8 @@ interface Chunk {
 export async function* chunksOf(
   session: Pick<Session<Uint8Array>, 'scan'>,
   scan: Scan<Uint8Array>,
-  form: WrittenForm & { readonly after: string | null; readonly partial?: boolean },
+  layout: EntryLayout,
+  form: { readonly after: string | null; readonly partial?: boolean },
   warn: (text: string) => void,
 ): AsyncGenerator<Chunk> {
   let text = '';
@@ -36,10 +37,10 @@ export async function* chunksOf(
     try {
       for await (const { key, value, expires } of current) {
         if (key === form.after) continue;
-        text += entryText(form, key, value, expires);
+        text += layout.text(key, value, expires);
         entries += 1;
         lastKey = key;
-        if (expires !== undefined && untilOf(expires) === null) undumpedExpiries += 1;
+        if (expires !== undefined && (!layout.hasExpiry || untilOf(expires) === null)) undumpedExpiries += 1;
         if (text.length < CHUNK_CHARS) continue;
         yield { text, entries, lastKey, cursor: current.cursor };
         text = '';
@@ -57,8 +58,7 @@ export async function* chunksOf(
     entries = 0;
   }
   if (undumpedExpiries > 0) {
-    warn(
-      `${formatCount(undumpedExpiries)} entries have an expiry that cannot be dumped, because the cluster uses a logical clock`,
-    );
+    const why = layout.hasExpiry ? 'the cluster uses a logical clock' : 'the columns are those of the records';
+    warn(`${formatCount(undumpedExpiries)} entries have an expiry that cannot be dumped, because ${why}`);
   }
 }

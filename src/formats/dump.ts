@@ -8,11 +8,11 @@ import { binary, type Scan, type ScanOptions, type Session } from '../client/lib
 import { beginScan } from './begin-scan.js';
 import { chunksOf } from './dump-chunks.js';
 import { DumpFile } from './dump-file.js';
-import type { WrittenForm } from './entry-text.js';
-import { headerText } from './entry-text.js';
+import { type EntryLayout, entryText, headerText, type WrittenForm } from './entry-text.js';
 import { FileProgress } from './file-progress.js';
 import type { FileStore } from './file-store.js';
 import type { Observer } from './observer.js';
+import { recordLayout } from './record-columns.js';
 
 export interface DumpForm extends WrittenForm {
   readonly prefix: string;
@@ -20,6 +20,8 @@ export interface DumpForm extends WrittenForm {
   readonly after: string | null;
   /** True to accept a replica whose first sync is unfinished. */
   readonly partial?: boolean;
+  /** The name of the key column, to write each field of a record as a column; null to write whole values. */
+  readonly keyColumn: string | null;
 }
 
 /** The progress of a dump. */
@@ -46,9 +48,10 @@ export async function* dumpText(
   const { after } = task;
   let lastKey: string | null = null;
   try {
+    const layout = await layoutOf(client, task);
     const scan = await beginScan(session, rangeOf(task));
-    if (after === null) yield headerText(task);
-    for await (const chunk of chunksOf(session, scan, task, observer.note)) {
+    if (after === null) yield layout.header;
+    for await (const chunk of chunksOf(session, scan, layout, task, observer.note)) {
       yield chunk.text;
       lastKey = chunk.lastKey;
     }
@@ -68,9 +71,10 @@ export async function dumpTo(
 ): Promise<{ readonly entries: number; readonly bytes: number }> {
   const target = checkDumpPath(path);
   const unfinished = `${target}.part`;
+  const layout = await layoutOf(client, task);
   using file = DumpFile.open(unfinished);
   const progress = new FileProgress<DumpProgress>(unfinished);
-  const form = JSON.stringify([task.format, task.separator, task.prefix, task.after, ...(task.partial ? [true] : [])]);
+  const form = JSON.stringify([task.format, task.separator, task.prefix, task.after, task.partial, layout.header]);
   const saved = progress.read(isDumpProgress);
   const earlier = saved?.form === form && file.size >= saved.bytes ? await resumeScan(client, saved, task) : null;
   if (saved !== null && earlier !== null) {
@@ -99,9 +103,9 @@ export async function dumpTo(
     if (earlier === null && task.after === null) {
       // Without a byte-order mark, Excel reads a CSV file in the system's encoding.
       if (task.format === 'csv') file.write('\ufeff');
-      file.write(headerText(task));
+      file.write(layout.header);
     }
-    for await (const { text, entries, cursor } of chunksOf(session, scan, task, observer.note)) {
+    for await (const { text, entries, cursor } of chunksOf(session, scan, layout, task, observer.note)) {
       file.write(text);
       position = { entries: position.entries + entries, bytes: file.bytes, cursor };
       progress.saveIfDue(dumped);
@@ -115,6 +119,21 @@ export async function dumpTo(
   }
   progress.remove();
   return { entries: position.entries, bytes: file.bytes };
+}
+
+/** Returns the layout of the dump. For columns of fields, it first reads all the records to find their names. */
+async function layoutOf(client: FileStore, task: DumpForm): Promise<EntryLayout> {
+  const { keyColumn, format } = task;
+  if (keyColumn === null)
+    return { header: headerText(task), hasExpiry: true, text: (...entry) => entryText(task, ...entry) };
+  if (format !== 'csv' || keyColumn.trim() === '') {
+    const advice = 'Specify the name of the column, and --format csv or a file whose name ends in .csv.';
+    throw new BaristaError('ERR_OPTION', '--key names a column of CSV', { advice });
+  }
+  return await recordLayout(await beginScan(client.session({ codec: binary }), rangeOf({ ...task, after: null })), {
+    ...task,
+    keyColumn,
+  });
 }
 
 /** Saves the progress. Returns false if that fails, since the disk may have caused the first failure. */

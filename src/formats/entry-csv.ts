@@ -3,11 +3,14 @@ import { quoted } from '../base/printable.js';
 import { declaredSeparator, hasSpacedFields, parserOptions, SEPARATORS, unclosedQuote } from './csv-dialect.js';
 import { badLine, type Entry, entryFrom, type TextLine, type TextPage, together } from './entry.js';
 import { fromText } from './entry-text.js';
+import { RecordRows } from './record-rows.js';
 
 export interface CsvForm {
   /** The columns of keys and values, by name, or without a header by number from 1. */
   readonly keyColumn: string | null;
   readonly valueColumn: string | null;
+  /** True to load each row as a record, even if it has a column of values. */
+  readonly records?: boolean;
   /** False if the first line is data. */
   readonly header: boolean;
   /** The separator; null to detect it from the header or a line like `sep=;`. */
@@ -31,6 +34,8 @@ interface Columns {
   readonly until: number;
   /** True if a space follows each separator of the header. It then belongs to no field. */
   readonly isSpaced: boolean;
+  /** The converter of rows that are records; null if a column has the values. */
+  readonly records: RecordRows | null;
 }
 
 export async function* csvEntries(pages: AsyncIterable<TextPage>, form: CsvForm): AsyncGenerator<readonly Entry[]> {
@@ -94,18 +99,23 @@ function countOf(character: string, text: string): number {
 }
 
 /** Finds a separator with which the line is a header that names the required columns; null if there is none. */
-function columnsNamed({ text }: TextLine, form: CsvForm, known: string | null): Columns | null {
+function columnsNamed({ number, text }: TextLine, form: CsvForm, known: string | null): Columns | null {
   for (const separator of known === null ? SEPARATORS : [known]) {
-    const names = fieldsOf(text, separator).map((name) => name.toLowerCase());
+    const written = fieldsOf(text, separator);
+    const names = written.map((name) => name.toLowerCase());
     const indexOf = (name: string): number => names.indexOf(name.trim().toLowerCase());
     const [key, value, base64] = [
       indexOf(form.keyColumn ?? 'key'),
       indexOf(form.valueColumn ?? 'value'),
       indexOf('base64'),
     ];
-    if (key < 0 || (value < 0 && base64 < 0)) continue;
+    const hasValues = value >= 0 || base64 >= 0;
+    const isRecords = form.records === true || (!hasValues && form.keyColumn !== null && form.valueColumn === null);
+    // A title may be the name of the key column, but it has no second cell.
+    if (key < 0 || (isRecords ? names.filter((name) => name !== '').length < 2 : !hasValues)) continue;
+    const records = isRecords ? new RecordRows(number, written, key, separator) : null;
     const isSpaced = hasSpacedFields(text, separator);
-    return { separator, count: names.length, key, value, base64, until: indexOf('until'), isSpaced };
+    return { separator, count: names.length, key, value, base64, until: indexOf('until'), isSpaced, records };
   }
   return null;
 }
@@ -126,36 +136,45 @@ function columnsNumbered(line: TextLine, form: CsvForm, known: string | null): C
       'Without a header, --key and --value take column numbers, starting at 1.',
     );
   }
-  return { separator, count, key, value, base64: -1, until: -1, isSpaced: false };
+  return { separator, count, key, value, base64: -1, until: -1, isSpaced: false, records: null };
 }
 
+/** Splits one line. It may be a title, or have another separator, and so need not be valid CSV. */
 function fieldsOf(text: string, separator: string): readonly string[] {
-  return text.split(separator).map((name) =>
-    name
-      .trim()
-      .replace(/^"(.*)"$/, '$1')
-      .trim(),
-  );
+  try {
+    const [fields = []] = parse(text.replace(/ *\r?$/, ''), {
+      ...parserOptions(separator, separator.trim() !== ''),
+      relax_quotes: true,
+    });
+    return fields.map((name) => name.trim());
+  } catch {
+    return text.split(separator).map((name) => name.trim());
+  }
 }
 
 function withoutHeader([first]: readonly TextLine[], { keyColumn, valueColumn, separator }: CsvForm): Error {
-  const names = `${quoted(keyColumn ?? 'key')} and ${quoted(valueColumn ?? 'value')}`;
+  const second = keyColumn !== null && valueColumn === null ? 'another' : quoted(valueColumn ?? 'value');
+  const names = `${quoted(keyColumn ?? 'key')} and ${second}`;
   const has = first === undefined ? '' : `: ${quoted(first.text.trim())}`;
   const by = separator === null ? '' : ` between ${quoted(separator)}`;
   return badLine(
     first?.number ?? 1,
     `no header names the columns ${names}${by}${has}`,
-    'Specify the columns with --key NAME --value NAME, or use --no-header if the first line is data.',
+    'Specify the columns with --key NAME --value NAME, or only --key NAME to load rows as records. Use --no-header if the first line is data.',
   );
 }
 
 function* parsed(text: string, from: number, columns: Columns): Generator<Entry> {
-  for (const { fields, line } of recordsOf(text, from, columns)) {
+  for (const { fields, line } of previewed(recordsOf(text, from, columns), columns.records)) {
     // Spreadsheets write empty rows.
     if (fields.every((field) => field === '') || (fields.length === 1 && fields[0]?.trim() === '')) continue;
     if (fields.length > columns.count && fields.slice(columns.count).some((field) => field !== '')) {
       const what = `it has ${fields.length} columns, but the first line has ${columns.count}`;
       throw badLine(line, what, `Quote values that contain ${quoted(columns.separator)}.`);
+    }
+    if (columns.records !== null) {
+      yield columns.records.entry(line, fields);
+      continue;
     }
     // Only `dump` writes a column `base64`.
     const exact = columns.base64 < 0 ? (field: string): string => field : fromText;
@@ -168,6 +187,14 @@ function* parsed(text: string, from: number, columns: Columns): Generator<Entry>
       base64: (base64 ?? '') === '' ? undefined : exact(base64 ?? ''),
       until: until === '' ? undefined : until,
     });
+  }
+}
+
+/** Shows all the rows of a chunk to `records` before it yields the first. */
+function* previewed(rows: Iterable<CsvRecord>, records: RecordRows | null): Generator<CsvRecord> {
+  for (const chunk of together(rows)) {
+    for (const { fields } of chunk) records?.preview(fields);
+    yield* chunk;
   }
 }
 

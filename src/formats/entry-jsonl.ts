@@ -5,23 +5,30 @@ import { badLine, type Entry, entryFrom } from './entry.js';
 import type { CsvForm } from './entry-csv.js';
 
 const EXAMPLE = 'Expected a line such as {"key":"table-4","value":"two espressos"}.';
-const OF_SEVERAL_LINES =
-  "Each line must be one object. Convert an array with `jq -c '.[]' FILE`, or multi-line objects with `jq -c . FILE`.";
 
 /** The fields that `dump` writes beside the key. */
 const ENTRY_FIELDS: ReadonlySet<string> = new Set(['value', 'base64', 'until']);
 
 /** Converts a line of JSON to an entry. Throws an error that names the line. */
-export function jsonEntry(line: number, text: string, form: Pick<CsvForm, 'keyColumn' | 'valueColumn'>): Entry {
+export function jsonEntry(
+  line: number,
+  text: string,
+  form: Pick<CsvForm, 'keyColumn' | 'valueColumn' | 'records'>,
+): Entry {
   const object = new JsonLine(line, text);
   const { keyColumn, valueColumn } = form;
+  if (keyColumn === null && valueColumn === null && object.isCouchRow()) {
+    if (object.has('doc')) return jsonEntry(line, text, { keyColumn: 'id', valueColumn: 'doc' });
+    const advice = 'Export with _all_docs?include_docs=true. To load only the revisions, pass --value value.';
+    throw badLine(line, "it is a row of CouchDB's _all_docs without its document", advice);
+  }
   const key = object.key(keyColumn ?? 'key');
   if (valueColumn !== null && valueColumn !== 'value') {
     const value = object.value(valueColumn);
     if (value === undefined) throw badLine(line, `it has no ${valueColumn}`, 'Specify the value field with --value.');
     return entryFrom(line, { key, value, base64: undefined, until: object.text('until') });
   }
-  if (keyColumn !== null && valueColumn === null && object.isDocument(keyColumn)) {
+  if (form.records === true || (keyColumn !== null && valueColumn === null && object.isDocument(keyColumn))) {
     return entryFrom(line, { key, value: compactJson(text), base64: undefined, until: undefined });
   }
   const entry = { key, value: object.value('value'), base64: object.text('base64'), until: object.text('until') };
@@ -43,15 +50,11 @@ class JsonLine {
     try {
       parsed = parseLimited(source);
     } catch (thrown) {
-      throw badLine(
-        number,
-        messageOf(thrown).startsWith('nested') ? `it is ${messageOf(thrown)}` : 'it is not valid JSON',
-        /^\s*(\[|\{\s*$)/.test(source) ? OF_SEVERAL_LINES : EXAMPLE,
-        thrown,
-      );
+      const what = messageOf(thrown).startsWith('nested') ? messageOf(thrown) : 'not valid JSON';
+      throw badLine(number, `it is ${what}`, EXAMPLE, thrown);
     }
     if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
-      throw badLine(number, 'it is not a JSON object', Array.isArray(parsed) ? OF_SEVERAL_LINES : EXAMPLE);
+      throw badLine(number, 'it is not a JSON object', EXAMPLE);
     }
     this.#number = number;
     this.#source = source;
@@ -64,6 +67,16 @@ class JsonLine {
     if (!names.includes('value') && !names.includes('base64')) return true;
     // With the default key the line is an entry, as `watch --json` prints it with further fields.
     return keyName !== 'key' && names.some((name) => !ENTRY_FIELDS.has(name));
+  }
+
+  /** True for a row of CouchDB's `_all_docs`, whose value is only a revision. */
+  isCouchRow(): boolean {
+    const { id, key, value } = this.#fields;
+    return id === key && typeof (value as { readonly rev?: unknown } | null | undefined)?.rev === 'string';
+  }
+
+  has(name: string): boolean {
+    return Object.hasOwn(this.#fields, name);
   }
 
   key(name: string): string {

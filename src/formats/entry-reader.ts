@@ -2,6 +2,7 @@ import type { BaristaError } from '../base/errors.js';
 import { badLine, type Entry, type EntryFormat, type TextLine, type TextPage, together } from './entry.js';
 import { type CsvForm, csvEntries } from './entry-csv.js';
 import { jsonEntry } from './entry-jsonl.js';
+import { beginsArray, JsonElements } from './json-elements.js';
 import { ScriptBytes } from './script-bytes.js';
 
 export interface EntryForm extends CsvForm {
@@ -32,7 +33,8 @@ export async function* readEntries(
     if (first === undefined) continue;
     const all = following(page.value, pages);
     const format = form.format ?? (/^\s*[{[]/.test(first.text) ? 'jsonl' : 'csv');
-    return yield* format === 'jsonl' ? jsonEntries(all, form) : csvEntries(all, form);
+    if (format === 'csv') return yield* csvEntries(all, form);
+    return yield* beginsArray(first.text) ? arrayEntries(all, form) : jsonEntries(all, form);
   }
 }
 
@@ -69,4 +71,14 @@ async function* jsonEntries(pages: AsyncIterable<TextPage>, form: EntryForm): As
 
 function* jsonEntriesOf(page: TextPage, form: EntryForm): Generator<Entry> {
   for (const { number, text } of page) if (text.trim() !== '') yield jsonEntry(number, text, form);
+}
+
+async function* arrayEntries(pages: AsyncIterable<TextPage>, form: EntryForm): AsyncGenerator<readonly Entry[]> {
+  const elements = new JsonElements();
+  function* entriesOf(page: TextPage): Generator<Entry> {
+    for (const line of page)
+      for (const { number, text } of elements.add(line)) yield { ...jsonEntry(number, text, form), sharesLine: true };
+  }
+  for await (const page of pages) yield* together(entriesOf(page));
+  elements.end();
 }

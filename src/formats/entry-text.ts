@@ -9,6 +9,14 @@ export interface WrittenForm {
   readonly separator: string;
 }
 
+/** The text of a dump. */
+export interface EntryLayout {
+  readonly header: string;
+  /** False if the text omits the time at which a value expires. */
+  readonly hasExpiry: boolean;
+  text(key: string, value: Uint8Array, expires?: number): string;
+}
+
 const COLUMNS = ['key', 'value', 'base64', 'until'] as const;
 
 /** Returns the header of the file; empty for JSON lines. */
@@ -32,6 +40,10 @@ export function entryText(
 /** Matches fields that a spreadsheet would evaluate as a formula, unless an apostrophe precedes them. */
 const FORMULA = /^'*[=+\-@\t\r]/;
 const NUMBER = /^[+-]?\d+([.,]\d+)?$/;
+
+export function isFormula(field: string): boolean {
+  return FORMULA.test(field);
+}
 
 /** Marks a field as text if a spreadsheet would evaluate it as a formula. */
 export function asText(field: string): string {

@@ -9,6 +9,8 @@ export interface Entry {
   readonly value: Uint8Array;
   /** The expiry in Unix milliseconds; null for none. */
   readonly untilMs: number | null;
+  /** True if the next entry may begin in the same line. */
+  readonly sharesLine?: boolean;
 }
 
 /** The fields of an entry as text, undefined where the file has none. */
@@ -64,8 +66,8 @@ export interface TextLine {
 export type TextPage = readonly TextLine[];
 
 /** Yields entries as one array. If an entry cannot be read, it yields those before it and then throws. */
-export function* together(entries: Iterable<Entry>): Generator<readonly Entry[]> {
-  const gathered: Entry[] = [];
+export function* together<T>(entries: Iterable<T>): Generator<readonly T[]> {
+  const gathered: T[] = [];
   try {
     for (const entry of entries) gathered.push(entry);
   } catch (thrown) {

@@ -24,6 +24,8 @@ export interface DumpFileOptions extends FileOptions {
   readonly prefix?: string;
   /** True to dump what a replica has although its first sync is unfinished. By default that fails with ERR_PARTIAL. */
   readonly partial?: boolean;
+  /** The name of the key column, to write the fields of records as columns of CSV. Keys lose the prefix. */
+  readonly key?: string;
 }
 
 export interface LoadFileOptions extends FileOptions {
@@ -32,6 +34,10 @@ export interface LoadFileOptions extends FileOptions {
   /** The columns or fields of keys and values. */
   readonly key?: string;
   readonly value?: string;
+  /** The text to put before each key. */
+  readonly prefix?: string;
+  /** True to load each row or object as a record. Default: if `key` is set, and the file has no values. */
+  readonly records?: boolean;
   /** False if the first line of CSV is data. */
   readonly header?: boolean;
   /** True to keep the values that keys already have. */
@@ -46,11 +52,16 @@ export async function dumpFile(
   path: string,
   options: DumpFileOptions = {},
 ): Promise<{ readonly entries: number; readonly bytes: number }> {
-  checkOptions(options, { ...COMMON, prefix: true, partial: true }, 'dumpFile');
+  checkOptions(options, { ...COMMON, prefix: true, partial: true, key: true }, 'dumpFile');
   const observer = observerOf(path, options);
   const { format = formatOfName(path), separator = ',', prefix = '', partial = false } = options;
   const { dumpTo } = await import('./dump.js');
-  return dumpTo(client, path, { format, separator, prefix, partial, after: null }, observer);
+  return dumpTo(
+    client,
+    path,
+    { format, separator, prefix, partial, after: null, keyColumn: options.key ?? null },
+    observer,
+  );
 }
 
 /** Puts the entries of a file. It stops at an invalid line, and the same call resumes after the line is corrected. */
@@ -61,12 +72,13 @@ export async function loadFile(
 ): Promise<{ readonly entries: number; readonly expired: number }> {
   checkOptions(
     options,
-    { ...COMMON, encoding: true, key: true, value: true, header: true, ifAbsent: true },
+    { ...COMMON, encoding: true, key: true, value: true, prefix: true, records: true, header: true, ifAbsent: true },
     'loadFile',
   );
   const observer = observerOf(path, options);
   const { format = null, separator = null, encoding = null, header = true, ifAbsent = false } = options;
-  const columns = { keyColumn: options.key ?? null, valueColumn: options.value ?? null };
+  const { key: keyColumn = null, value: valueColumn = null, prefix = '', records = false } = options;
+  const columns = { keyColumn, valueColumn, prefix, records };
   const { load } = await import('./load.js');
   return load(client, { path, fromLine: null, format, separator, encoding, header, ifAbsent, ...columns }, observer);
 }

@@ -1,5 +1,6 @@
 import { accessSync, constants, createReadStream, statSync } from 'node:fs';
 import { crc32 } from 'node:zlib';
+import { checkKey } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import { withExtraAdvice } from '../base/extra-advice.js';
 import { fileError } from '../base/file-error.js';
@@ -8,7 +9,7 @@ import { formatCount } from '../base/printable.js';
 import { isStream } from '../client/files/paths.js';
 import { readStream } from '../client/files/streams.js';
 import { binary, type Session } from '../client/library.js';
-import { badLine, type Entry } from './entry.js';
+import { badLine, type Entry, together } from './entry.js';
 import type { EntryForm } from './entry-reader.js';
 import { readEntries } from './entry-reader.js';
 import { EntryWriter } from './entry-writer.js';
@@ -19,6 +20,8 @@ import type { Observer } from './observer.js';
 export interface LoadForm extends EntryForm {
   /** The file to read; null: standard input. */
   readonly path: string | null;
+  /** The text to put before each key of the file. */
+  readonly prefix: string;
   /** True to keep the values that keys already have. */
   readonly ifAbsent: boolean;
   /** The first line to load; null: the first in the file. */
@@ -57,6 +60,8 @@ const BEGINNING: LoadPosition = { entries: 0, checksum: 0, line: 0 };
 
 /** Loads the entries of a file into the store. An error reports how much was loaded, and how to resume. */
 export async function load(client: FileStore, task: LoadForm, observer: Observer): Promise<Loaded> {
+  if (task.records === true && (task.valueColumn !== null || !task.header))
+    throw new BaristaError('ERR_OPTION', '--records needs a header, and excludes --value');
   const isFile = task.path !== null && checkFile(task.path);
   const progress = new FileProgress<LoadProgress>(task.fromLine === null && isFile ? task.path : null);
   const clockErrorMs = client.endpoints?.find((it) => it.clockErrorMs !== null)?.clockErrorMs ?? 0;
@@ -116,10 +121,7 @@ async function sessionOf(client: FileStore, { token }: LoadProgress): Promise<Se
 async function hasSamePrefix(task: LoadForm, kept: LoadPosition): Promise<boolean> {
   let position = BEGINNING;
   try {
-    for await (const entries of readEntries(
-      bytesOf(task.path, () => {}),
-      task,
-    )) {
+    for await (const entries of entriesOf(task, () => {})) {
       for (const entry of entries) {
         position = advance(position, entry);
         if (position.entries === kept.entries) return position.checksum === kept.checksum;
@@ -144,12 +146,13 @@ async function loadFrom(
 ): Promise<Loaded> {
   const writer = new EntryWriter<LoadPosition>(session, task.ifAbsent, from);
   const loaded = (): LoadProgress => ({ ...writer.written, token: session.token() });
+  let sharesLines = false;
   const kept = (): string => {
     const { entries, line } = writer.written;
     if (entries === 0) return 'Nothing was loaded.';
     const again = progress.save(loaded())
       ? 'Run the command again to resume.'
-      : `To resume, run the command again with --from-line ${line + 1}.`;
+      : `To resume, run the command again with --from-line ${sharesLines ? line : line + 1}.`;
     return `Loaded ${formatCount(entries)} entries (through line ${formatCount(line)}). ${again}`;
   };
   let position = BEGINNING;
@@ -157,14 +160,12 @@ async function loadFrom(
   let bytes = 0;
   const end = observer.begin(kept);
   try {
-    for await (const entries of readEntries(
-      bytesOf(task.path, (count) => {
-        bytes += count;
-      }),
-      task,
-    )) {
+    for await (const entries of entriesOf(task, (count) => {
+      bytes += count;
+    })) {
       for (const entry of entries) {
         position = advance(position, entry);
+        sharesLines ||= entry.sharesLine === true;
         if (position.entries <= from.entries) continue;
         if (task.fromLine !== null && entry.line < task.fromLine) continue;
         const ttlMs = entry.untilMs === null ? null : entry.untilMs - (Date.now() - clockErrorMs);
@@ -203,6 +204,19 @@ async function loadFrom(
 function named(error: BaristaError, { path }: LoadForm): BaristaError {
   if (error.reason !== 'invalid-line') return error;
   return error.told(`${path ?? 'standard input'}, ${error.message}`);
+}
+
+async function* entriesOf(task: LoadForm, onBytes: (bytes: number) => void): AsyncGenerator<readonly Entry[]> {
+  function* prefixed(entries: readonly Entry[]): Generator<Entry> {
+    for (const entry of entries) {
+      const key = task.prefix + entry.key;
+      const wrong = checkKey(key);
+      if (wrong !== null) throw wrong.told(`line ${entry.line}: ${wrong.message}`, wrong.code, 'invalid-line');
+      yield { ...entry, key };
+    }
+  }
+  for await (const entries of readEntries(bytesOf(task.path, onBytes), task))
+    yield* task.prefix === '' ? [entries] : together(prefixed(entries));
 }
 
 async function* bytesOf(path: string | null, onBytes: (bytes: number) => void): AsyncGenerator<Uint8Array> {

@@ -194,8 +194,10 @@ onlyShort('a dump outlasts the state that it began with', async () => {
   };
   const chunks = [];
   const warnings = [];
-  const form = { format: 'csv', separator: ',', after: null };
-  for await (const chunk of chunksOf(session, scanOf(['a', 'b'], true), form, (text) => warnings.push(text)))
+  const layout = { hasExpiry: true, text: (key, value) => `${key},${value},,\n` };
+  for await (const chunk of chunksOf(session, scanOf(['a', 'b'], true), layout, { after: null }, (text) =>
+    warnings.push(text),
+  ))
     chunks.push(chunk);
   expect(chunks.map(({ text }) => text).join('')).toBe('a,v,,\nb,v,,\nc,v,,\nd,v,,\ne,v,,\n');
   expect(chunks.map(({ cursor, entries }) => [cursor, entries])).toEqual([

@@ -143,7 +143,7 @@ test.each([
   ['{"key":"a","base64":12}\n', 'ERR_SYNTAX line 1: base64 must be a string'],
   ['{"key":"a","value":null}\n', 'ERR_SYNTAX line 1: value is null'],
   ['\n{"key":"a","value":"b"\n', 'ERR_SYNTAX line 2: it is not valid JSON'],
-  ['[{"key":"a","value":"b"}]\n', 'ERR_SYNTAX line 1: it is not a JSON object'],
+  ['[["a","b"]]\n', 'ERR_SYNTAX line 1: it is not a JSON object'],
   ['{"value":"b"}\n', 'ERR_SYNTAX line 1: it has no key'],
 ])('a parse error is reported with its line: %#', async (file, error) => {
   // 7-byte chunks add nothing for a mebibyte.

@@ -89,6 +89,7 @@ function addDump(program: Command, run: Run): void {
     .addOption(formatOption('csv for a FILE.csv, else jsonl'))
     .addOption(separatorOption('a comma'))
     .option('--prefix <text>', 'only keys with this prefix', '')
+    .option('--key <name>', 'write the fields of records as CSV columns, and keys without the prefix in this column')
     .option('--after <key>', 'only keys after this one, without a header; resumes a failed dump to standard output')
     .option(...PARTIAL)
     .addHelpText(
@@ -114,6 +115,7 @@ Examples:
       path: fileOf(path),
       prefix: String(options['prefix']),
       after: (options['after'] as string | undefined) ?? null,
+      keyColumn: (options['key'] as string | undefined) ?? null,
       format: (options['format'] as EntryFormat | undefined) ?? formatOfName(path ?? ''),
       separator: (options['separator'] as string | undefined) ?? ',',
     }),
@@ -127,6 +129,8 @@ function addLoad(program: Command, run: Run): void {
     .argument('[FILE]', 'the file (default or "-": standard input)');
   for (const option of formOptions()) load.addOption(option);
   load
+    .option('--prefix <text>', 'put this before each key', '')
+    .option('--records', 'load each row or object as a record, even if it has a "value"')
     .option('--if-absent', 'do not overwrite existing keys')
     .addOption(
       new Option('--from-line <n>', 'skip the lines before this one').argParser(count(Number.MAX_SAFE_INTEGER)),
@@ -136,7 +140,9 @@ function addLoad(program: Command, run: Run): void {
       `${FORMS}
 In JSON lines, a value that is an object, array, number or boolean is stored as
 JSON. With --key and without --value, the whole line is the value, unless its
-only other fields are those above.
+only other fields are those above. A JSON array and the response to CouchDB's
+_all_docs?include_docs=true load too. With --key, the rows of a CSV file that
+has no column of values become records.
 
 Each line is one atomic put. If two lines have the same key, the later one wins.
 Other keys are unchanged. A value whose "until" has passed is skipped.
@@ -154,6 +160,7 @@ Examples:
   barista load shop.jsonl --at 127.0.0.1:7070
   barista load prices.csv --key article --value price --encoding windows-1252 \\
       --at 127.0.0.1:7070
+  barista load ships.csv --key id --prefix ships/ --at 127.0.0.1:7070
   barista load orders.jsonl --key _id --at 127.0.0.1:7070
   zcat shop.jsonl.gz | barista load --at 127.0.0.1:7070`,
     );
@@ -161,6 +168,8 @@ Examples:
     handledBy(async () => (await import('./load-run.js')).handleLoad, {
       kind: 'load',
       path: fileOf(path),
+      prefix: String(options['prefix']),
+      records: options['records'] === true,
       ifAbsent: options['ifAbsent'] === true,
       fromLine: (options['fromLine'] as number | undefined) ?? null,
       ...formOf(options),

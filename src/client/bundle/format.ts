@@ -119,7 +119,7 @@ export function readBlock(bytes: BundleBytes, position: BlockPosition, done: Don
 
 function notABundle(message: string): BaristaError {
   return new BaristaError('ERR_BUNDLE', message, {
-    advice: 'Specify a file created by `barista backup` or `barista export`.',
+    advice: 'Specify a file created by `barista backup` or `barista export`. For CSV or JSON, use `barista load`.',
   });
 }
 

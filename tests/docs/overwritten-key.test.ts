@@ -1,4 +1,6 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { json } from '../../src/client/library.js';
+import { createCluster } from '../../src/testing/library.js';
 import { replica, run } from '../cli/running.js';
 import { pageOf } from '../support/as-printed.js';
 
@@ -16,4 +18,19 @@ test('an overwritten value can be restored up to the size that the manual states
 
   expect(await recover('small', record)).toEqual([record, '']);
   expect(await recover('large', `${record}a`)).toEqual(['oops', expect.stringMatching(`ERR_GONE.* ${limit} bytes`)]);
+});
+
+test('a deleted record is restored from its put and its patches, and never from a patch alone', async () => {
+  const cluster = createCluster();
+  onTestFinished(cluster.close);
+  const office = await cluster.openReplica({ id: 'office' });
+  const [ana, ben, admin] = [1, 2, 3].map(() => office.session().collection('report/', json()));
+  const put = await ana.put('1', { ship: 'aurora', state: 'open' });
+  const patch = await ana.merge('1', { state: 'closed' });
+  await ben.delete('1');
+
+  await expect(admin.restore('1', patch.stamp)).rejects.toMatchObject({ code: 'ERR_GONE' });
+  expect(await admin.get('1')).toBeUndefined();
+  for (const { stamp } of [put, patch]) await admin.restore('1', stamp);
+  expect(await admin.get('1')).toEqual({ ship: 'aurora', state: 'closed' });
 });

@@ -21,7 +21,7 @@ import { CALL_OPTIONS } from './option-names.js';
 import { served } from './session-collection.js';
 import { type AskConflicts, pagesOf } from './session-conflicts.js';
 import { checkedLosers, checkedPrefix, dismissAll, dismissalOf, listedOf } from './session-dismissals.js';
-import { dismissing, restoring } from './session-history.js';
+import { dismissing, restoring, withoutRecord } from './session-history.js';
 import { missingOf, type SessionRequests } from './session-requests.js';
 import type { SessionWriter } from './session-writer.js';
 import { checkedStamp } from './stamp.js';
@@ -112,7 +112,7 @@ export class ConflictResolver<V> {
     return write;
   }
 
-  /** Reduces a put or patch to the fields that its conflict lists. Any other write replaces the current value. */
+  /** Reduces a put or patch to the fields that its conflict lists. Any other write replaces the current value. Throws for a patch whose record is gone. */
   async #narrowed(
     key: string,
     lost: Stamp,
@@ -120,14 +120,15 @@ export class ConflictResolver<V> {
     limits: () => CallOptions,
   ): Promise<Narrowed | MissingReply> {
     const conflict = await this.#conflictOf(key, lost, limits);
-    if (conflict === undefined) return { operation: whole };
+    if (conflict === undefined && !isPatch(whole)) return { operation: whole };
     const { request, record } = trackGet(this.#needs, key);
     const current = await this.#requests.serve<ReadReply<Uint8Array>>('restore', limits(), (connection, ms, done) =>
       connection.read(request, ms, done),
     );
     if (current.kind === 'missing') return current;
     record(current);
-    if (current.kind === 'absent') return { operation: whole };
+    if (current.kind === 'absent' && isPatch(whole)) throw withoutRecord(key, lost);
+    if (current.kind === 'absent' || conflict === undefined) return { operation: whole };
 
     const { fields, winner } = conflict;
     const operation = onlyLost(whole, fields, current.value);

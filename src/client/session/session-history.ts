@@ -112,6 +112,14 @@ export async function joinRestore(
   return restore;
 }
 
+/** The error for restoring a patch on a key that has no value, where it would create a fragment of the record. */
+export function withoutRecord(key: string, stamp: Stamp): BaristaError {
+  const message = `${nameStamp(stamp)} changed only some fields of ${JSON.stringify(key)}, and the rest of the record is gone`;
+  const advice =
+    "First restore the record's last put, from its history or a backup. Then restore each later patch in order.";
+  return new BaristaError('ERR_GONE', message, { advice });
+}
+
 /** Returns the operation that restores the page's write. Throws ERR_OPTION if that would apply it twice. */
 export function restoring(page: Page, key: string, stamp: Stamp): KvOperation {
   const write = onlyWrite(page, key, stamp);

@@ -39,6 +39,7 @@ const BY_NAME = [
   'sustained',
   'traffic',
   'document',
+  'report',
 ];
 
 /** The major version of Node.js on which the figures of the manual are measured. */

@@ -24,6 +24,10 @@ barista() {
   node dist/src/cli/main.js "$@"
 }
 
+search() {
+  node dist/tests/search/proof/main.js "$@"
+}
+
 past_failures() {
   local script
   for script in tests/lab/sim/seeds/*.txt; do
@@ -33,7 +37,7 @@ past_failures() {
 }
 
 small_world() {
-  barista sim --exhaustive "$@" | tee "$made/world"
+  search store "$@" | tee "$made/world"
   grep -q ', complete$' "$made/world"
 }
 
@@ -67,5 +71,5 @@ step 'exhaustive small worlds' small_worlds
 step "$seeds seeds of one simulated hour, all faults" simulated_hours
 step 'the same with small limits' small_limits
 step 'devices under all faults' devices
-step 'PostgreSQL failovers' barista sim --postgres --first-seed "$first" --seeds $((100 * seeds))
+step 'PostgreSQL failovers' search failovers --seed "$first" --seeds $((100 * seeds))
 step 'planted bugs, each to be caught on a short budget' env -u BARISTA_FIRST_SEED npm run -s mutants

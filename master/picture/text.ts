@@ -1,5 +1,5 @@
 import { printable } from '../../src/base/printable.js';
-import { escaped } from '../../src/lab/report/html.js';
+import { escaped } from '../../src/lab/html.js';
 import { TEXT_MAX } from './limits.js';
 
 /** Characters that XML forbids, beyond those that `printable` escapes, and those that reorder the text around them. */

@@ -1,8 +1,8 @@
 import { formatCount } from '../../src/base/printable.js';
-import { duration } from '../../src/lab/report/units.js';
 import { clockTime, nameSide, nameSides, peakOf, summarize } from '../../src/lab/sim/timeline/summary.js';
 import type { Band, Lane, Span, Tally, Timeline } from '../../src/lab/sim/timeline/timeline.js';
 import type { Violation } from '../../src/lab/sim/verdict.js';
+import { duration } from '../../src/lab/units.js';
 import type { PictureFormat } from './drawing.js';
 import { CELL, diamond, path, text, triangle } from './shapes.js';
 import { DIAGRAM_STYLE } from './svg.js';

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { DIAGRAM_STYLE } from '../../master/picture/svg.js';
 import { STATE_PANE, VIEWER_SCRIPT, VIEWER_STYLE } from '../../master/picture/viewer.js';
 import { GUARANTEES } from '../kv/core/sessions/session.js';
-import { escaped } from '../lab/report/html.js';
+import { escaped } from '../lab/html.js';
 
 /** The results of the build. */
 interface Parts {

@@ -1,4 +1,4 @@
-import { escaped } from '../lab/report/html.js';
+import { escaped } from '../lab/html.js';
 import type { Lesson } from './messages.js';
 
 const SCRIPT_LINK = /^\[.*\]\(\.\.\/\.\.\/(examples\/bayou\/.+)\)$/m;

@@ -2,7 +2,7 @@ import { visible } from '../../../master/picture/text.js';
 import type { Failure } from '../../../master/testing/judge.js';
 import { FAILURES_SHOWN_MAX } from '../../../master/testing/limits.js';
 import { formatCount } from '../../base/printable.js';
-import { escaped } from '../../lab/report/html.js';
+import { escaped } from '../../lab/html.js';
 import { advisedAt } from '../kv/command-advice.js';
 import type { TestRequest } from './test-command.js';
 

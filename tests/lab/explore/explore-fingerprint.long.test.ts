@@ -4,9 +4,9 @@ import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { DEFAULT_GUARANTEES } from '../../../src/kv/core/sessions/session.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
-import type { LiveReplica } from '../../../src/lab/explore/live-replica.js';
-import { Search } from '../../../src/lab/explore/search.js';
-import type { WorldOptions } from '../../../src/lab/explore/world.js';
+import type { LiveReplica } from '../../search/proof/store/live-replica.js';
+import { Search } from '../../search/proof/store/search.js';
+import type { WorldOptions } from '../../search/proof/store/world.js';
 
 /*
  * The search treats replicas with equal fingerprints as one, so all state of the core must show in its fingerprint.

@@ -5,7 +5,7 @@ import type { ReplicaStorage } from '../../../src/kv/core/ports/storage.js';
 import type { ReplicaConfig } from '../../../src/kv/core/replica/config.js';
 import { Replica } from '../../../src/kv/core/replica/replica.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
-import type { OpenReplica } from '../../../src/lab/explore/live-replica.js';
+import type { OpenReplica } from '../../search/proof/store/live-replica.js';
 
 type Config = ReplicaConfig<KvOperation, Uint8Array>;
 type Batch = PullBatch<KvOperation>;

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { Replica } from '../../../src/kv/core/replica/replica.js';
 import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee } from '../../../src/kv/core/sessions/session.js';
-import { canonical } from '../../../src/lab/explore/canonical.js';
-import type { Line } from '../../../src/lab/explore/client-states.js';
-import type { OpenReplica } from '../../../src/lab/explore/live-replica.js';
-import { followPath } from '../../../src/lab/explore/path.js';
-import { Search, type SearchResult } from '../../../src/lab/explore/search.js';
-import type { WorldOptions } from '../../../src/lab/explore/world.js';
+import { canonical } from '../../search/proof/store/canonical.js';
+import type { Line } from '../../search/proof/store/client-states.js';
+import type { OpenReplica } from '../../search/proof/store/live-replica.js';
+import { followPath } from '../../search/proof/store/path.js';
+import { Search, type SearchResult } from '../../search/proof/store/search.js';
+import type { WorldOptions } from '../../search/proof/store/world.js';
 import { describeLong, isLong, onlyLong } from '../../support/length.js';
 import { MISTAKES } from './explore-mistakes.js';
 

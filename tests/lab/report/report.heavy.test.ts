@@ -1,15 +1,15 @@
 import { describe, expect, test } from 'vitest';
+import { drawn } from '../../../bench/report/chart.js';
+import { conclusionOf } from '../../../bench/report/conclusion.js';
+import type { ReportData } from '../../../bench/report/experiments.js';
+import { sectionsOf } from '../../../bench/report/figures.js';
+import type { FleetSpec } from '../../../bench/report/fleet.js';
+import { outage } from '../../../bench/report/outage.js';
+import { pageOf } from '../../../bench/report/page.js';
+import { propagation } from '../../../bench/report/propagation.js';
+import { TOPOLOGIES, TOPOLOGY_NAMES, type TopologyName } from '../../../bench/report/topology.js';
+import { visit } from '../../../bench/report/visitors.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { drawn } from '../../../src/lab/report/chart.js';
-import { conclusionOf } from '../../../src/lab/report/conclusion.js';
-import type { ReportData } from '../../../src/lab/report/experiments.js';
-import { sectionsOf } from '../../../src/lab/report/figures.js';
-import type { FleetSpec } from '../../../src/lab/report/fleet.js';
-import { outage } from '../../../src/lab/report/outage.js';
-import { pageOf } from '../../../src/lab/report/page.js';
-import { propagation } from '../../../src/lab/report/propagation.js';
-import { TOPOLOGIES, TOPOLOGY_NAMES, type TopologyName } from '../../../src/lab/report/topology.js';
-import { visit } from '../../../src/lab/report/visitors.js';
 
 const QUALITY = { minMs: 10, maxMs: 20, loss: 0 };
 

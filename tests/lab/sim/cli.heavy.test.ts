@@ -290,13 +290,3 @@ describe('simulate, at and check', () => {
     expect(output[2]).not.toBe(output[0]);
   });
 });
-
-it.each([
-  ['--minutes', ['--fault-count', '0']],
-  ['--minutes-max', ['--fault-count', '0']],
-  ['--minutes', ['--group', '--steps-max', '100']],
-  ['--minutes-max', ['--group', '--steps-max', '100']],
-])('%s stops an exhaustive search with %j, which is then not complete', async (option, words) => {
-  const { stdout } = await execa(process.execPath, [CLI, 'sim', '--exhaustive', ...words, option, '0.001']);
-  expect(stdout).toMatch(/^states .*, not complete/m);
-});

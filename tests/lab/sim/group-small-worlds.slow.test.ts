@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { exploreGroup } from '../../../src/lab/sim/group/small-world.js';
-import { SEARCHED_ORDERS, SMALL_WORLDS } from '../../../src/lab/sim/group/small-worlds.js';
+import { exploreGroup } from '../../search/proof/groups/small-world.js';
+import { SEARCHED_ORDERS, SMALL_WORLDS } from '../../search/proof/groups/small-worlds.js';
 import { isLong, searchLength } from '../../support/length.js';
 
 /** The events that are searched beyond those that the short run needs to see each planted bug. */

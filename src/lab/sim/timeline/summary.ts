@@ -1,5 +1,5 @@
 import { formatCount } from '../../../base/printable.js';
-import { duration } from '../../report/units.js';
+import { duration } from '../../units.js';
 import type { Lane, Partition, Requests, Timeline } from './timeline.js';
 
 /** The most replicas of one side that are named. */

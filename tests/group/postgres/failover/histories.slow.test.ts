@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { playFailovers } from '../../../../src/lab/sim/postgres/run.js';
+import { playFailovers } from '../../../search/proof/failovers/run.js';
 import { searchLength } from '../../../support/length.js';
 
 const COUNT = searchLength('BARISTA_FAILOVERS', 100, 3_000);
@@ -15,7 +15,7 @@ test('no acknowledged commit is lost, one primary serves, and a quorum recovers'
   const crashed = new Set();
   for (let seed = FIRST_SEED; seed < FIRST_SEED + COUNT; seed++) {
     const history = playFailovers(seed);
-    expect(history.violation, `barista sim --postgres --seed ${seed}`).toBeNull();
+    expect(history.violation, `npm run search -- failovers --seed ${seed}`).toBeNull();
     epochs += history.epochs;
     takeovers += Number(history.hasTakeover);
     lasting += Number(history.hasLastingFault);

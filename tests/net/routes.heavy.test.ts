@@ -86,6 +86,22 @@ describe('a proxy', () => {
     expect(new Set(asked)).toEqual(new Set(['depot.test till:p@ss:w#rd']));
   });
 
+  test('gets no password if its certificate is not trusted', async () => {
+    let received = '';
+    const impostor = createTlsServer(tlsOf('impostor'), (socket) =>
+      socket.once('data', (data) => {
+        received += data;
+        socket.destroy();
+      }),
+    );
+    const proxy = `https://till:secret@127.0.0.1:${await listening(impostor)}`;
+    const failure = await connect({ endpoints: ['depot.test:7070'], tls: tlsOf('till'), proxy }).catch(
+      (error) => error,
+    );
+    expect(received).toBe('');
+    expect(failure.message).toContain('the TLS handshake failed');
+  });
+
   test('comes from the environment only if the option says so', async () => {
     const { at, asked } = await proxy();
     const endpoints = [`depot.test:${(await replica('depot')).address.port}`];

@@ -111,6 +111,22 @@ test('the length of a frame does not show whether a key or value repeats an earl
   expect(lengthOf('card/4929-7731-0264', 'pin=467903;name=Bob')).toBe(right);
 });
 
+test('a packed frame is refused if its message exceeds the limit of frames', () => {
+  const batch = batchWith('k', 'v'.repeat(100));
+  const [sent, frames] = [new FrameHistory(), []];
+  for (let i = 0; i < 2; i++) frames.push(frameOf(batch, sent));
+  const unpack = (bytesMax: number) => {
+    const [reader, received] = [new BinaryReader(), new FrameHistory()];
+    for (const frame of frames) {
+      reader.reset(frame, 0, frame.length);
+      if (FrameHistory.isPacked(reader)) received.unpack(reader, bytesMax);
+    }
+  };
+  const { length } = frameOf(batch);
+  expect(() => unpack(length)).not.toThrow();
+  expect(() => unpack(length - 1)).toThrow(`more than ${length - 1} bytes`);
+});
+
 const packed = (structure: Buffer, content = Buffer.alloc(0)) => {
   const deflated = deflateRawSync(structure);
   return Buffer.concat([Buffer.from([1, deflated.length >> 8, deflated.length]), deflated, content]);

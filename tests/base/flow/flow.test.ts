@@ -18,6 +18,13 @@ function between(least: number, most: number): fc.Arbitrary<number> {
 const links = fc.tuple(between(2, 10_000), between(1, 4_000)).filter(([perMs, ms]) => perMs * ms <= 1_000_000);
 
 describe('a flow', () => {
+  test('may send again after its connection has broken with a piece in flight', () => {
+    const flow = new Flow({ piecesMax: 48, pieceBytesMax: 65_536 });
+    flow.sent(0);
+    flow.broke();
+    expect(flow.waitMs(1_000)).toBe(0);
+  });
+
   test('fills any link, and keeps its queue short', async () => {
     const property = fc.property(links, fc.constantFrom(1, 200, 1_050), ([perMs, ms], valueBytes) => {
       const sizeOf = (bytes: number): number => Math.max(Math.floor(bytes / valueBytes), 1) * valueBytes;

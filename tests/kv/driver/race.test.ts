@@ -64,6 +64,20 @@ describe('a pull in a race', () => {
     expect(resumed).toEqual(['runs']);
   });
 
+  test('waits for a neighbour that relays its backlog, and runs again once all of it has arrived', () => {
+    const { leader, resumed, batchesUntilWait, wait } = newRace();
+    const relay = (acceptTime) =>
+      leader.completed({ ...logUpTo(acceptTime), seen: new VersionVector([[ORIGIN, acceptTime]]) }, () => 1_000);
+    batchesUntilWait(logUpTo(50));
+    relay(200);
+    relay(300);
+    wait();
+    relay(400);
+    expect(resumed).toEqual([]);
+    relay(1_000);
+    expect(resumed).toEqual(['runs']);
+  });
+
   test('probes during a long wait, and measures its rate again after 30 times its run', () => {
     const { resumed, pass, batchesUntilWait, wait } = newRace();
     pass(2_000, 10);

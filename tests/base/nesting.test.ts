@@ -5,9 +5,9 @@ import { parseMessage } from '../../src/device/service/parse.js';
 
 const nested = (levels, inner = '') => '['.repeat(levels) + inner + ']'.repeat(levels);
 
-test('1,000 levels are parsed, whatever their strings contain, and one more is refused', () => {
+test('1,000 levels are parsed, whatever their strings contain, and one more is refused', async () => {
   const tricky = fc.string({ unit: fc.constantFrom('[', ']', '{', '"', '\\', 'a') });
-  fc.assert(
+  await fc.assert(
     fc.property(tricky, (text) => {
       const before = `[${JSON.stringify(text)},`;
       expect(parseLimited(`${before}${nested(999)}]`)[0]).toBe(text);

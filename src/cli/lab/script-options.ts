@@ -5,11 +5,12 @@ import type { ClusterOptions } from '../../../master/cluster/cluster.js';
 import type { WorldName } from '../../../master/cluster/open-cluster.js';
 import { parseGuarantees } from '../../../master/parsing/argument-syntax.js';
 import { PAUSED_TIMEOUT_MS } from '../../../master/worlds/patience.js';
+import { DURATIONS } from '../../base/duration.js';
 import { BaristaError } from '../../base/errors.js';
 import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee } from '../../kv/core/sessions/session.js';
 import {
   duration,
-  durationOrOff,
+  durationOr,
   historyOption,
   oneOf,
   proceduresOption,
@@ -70,7 +71,7 @@ export function addScriptOptions(command: Command): readonly string[] {
         '--anti-entropy <duration>',
         'the interval of periodic sync, in addition to immediate sync of new writes; "off": sync only on sync and stabilize',
       )
-        .argParser(durationOrOff)
+        .argParser(durationOr('off', DURATIONS.antiEntropy))
         .default('off'),
     )
     .addOption(
@@ -89,7 +90,7 @@ export function addScriptOptions(command: Command): readonly string[] {
       new Option(
         '--max-drift <duration>',
         'with the hybrid clock, how far ahead a timestamp may be; "off": no limit (default: as for barista server)',
-      ).argParser(durationOrOff),
+      ).argParser(durationOr('off', DURATIONS.drift)),
     )
     .addOption(retryWindowOption())
     .addOption(historyOption())

@@ -1,11 +1,12 @@
 import type { Command, Option } from 'commander';
+import { DURATIONS } from '../../base/duration.js';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { readLimited } from '../../net/tls/limited-file.js';
 import type { JwtOptions } from '../../server/web/api.js';
 import { KEY_FILE_BYTES_MAX } from '../../server/web/limits.js';
 import type { WebPortOptions } from '../../server/web/options.js';
-import { count, duration, host, portOrAny, RepeatedOption } from '../option-values.js';
+import { count, duration, durationIn, host, portOrAny, RepeatedOption } from '../option-values.js';
 
 interface WebFlags {
   readonly host: string;
@@ -65,7 +66,11 @@ export function addWebOptions(command: Command): Command {
     .option('--web-links', 'accept replicas and clients at the web port, for wss:// addresses; requires certificates');
   return addWebAccessOptions(command)
     .option('--web-hook-timeout <duration>', 'the time limit of that check (default: 5s)', duration)
-    .option('--web-jwt-leeway <duration>', "how far the issuer's clock may differ (default: 30s)", duration)
+    .option(
+      '--web-jwt-leeway <duration>',
+      "how far the issuer's clock may differ (default: 30s)",
+      durationIn(DURATIONS.leeway),
+    )
     .option('--web-refuse-resend', 'refuse the writes that devices send again after a restore')
     .option('--web-rewind', 'do not let devices wait for writes that no replica has')
     .option('--web-devices-max <count>', 'the most connected devices (default: 20000)', count(1_000_000))

@@ -1,6 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import { QUOTED, statementsOf } from '../../group/machine/split-sql.js';
 import { logicError, type SqlValue } from '../../group/machine/sql-values.js';
+import { checkedMs } from '../session/deadline.js';
 import { TIMEOUT_MS, TIMEOUT_MS_MAX } from '../session/limits.js';
 import type { SqlDatabase, SqlOptions, SqlResult, SqlTransaction } from './sql.js';
 import { isRetryFutile, SqlError, SqlOutcomeError } from './sql-error.js';
@@ -56,7 +57,7 @@ export class SqlConnection {
   constructor(database: SqlDatabase, { foreignKeys = true, looseQuotes = false, timeoutMs }: ConnectionOptions) {
     this.#database = database;
     this.#options = { looseQuotes, bigints: true, [SESSION]: this.#session };
-    this.#timeoutMs = timeoutMs ?? TIMEOUT_MS;
+    this.#timeoutMs = checkedMs('timeoutMs', timeoutMs ?? TIMEOUT_MS);
     this.#foreignKeys = foreignKeys;
   }
 

@@ -1,5 +1,6 @@
 import type { Address } from '../../base/address.js';
 import { isBytes } from '../../base/byte-codec.js';
+import { DURATIONS } from '../../base/duration.js';
 import { BaristaError } from '../../base/errors.js';
 import { checkOptions, type OptionNames } from '../../client/session/call-options.js';
 import { kindName } from '../../client/session/kind-name.js';
@@ -34,7 +35,7 @@ const ACCESS: Rules<WebAccessOptions> = {
   authorize: FUNCTION,
   open: FLAG,
   validate: FUNCTION,
-  hookTimeoutMs: integer(1, 3_600_000),
+  hookTimeoutMs: integer(...DURATIONS.timeout),
   origins: TEXTS,
   hosts: TEXTS,
   resend: FLAG,
@@ -51,7 +52,7 @@ const JWT: Rules<JwtOptions> = {
     (value) => [value].flat().length > 0 && [value].flat().every(TEXT[0]),
     'a string that is not empty, or an array of such strings',
   ],
-  clockToleranceMs: integer(0, 3_600_000),
+  clockToleranceMs: integer(...DURATIONS.leeway),
   read: TEXTS,
   write: TEXTS,
 };

@@ -5,7 +5,7 @@ import type { Cancel } from '../base/time.js';
 import { onAbort } from '../client/on-abort.js';
 import { checkOptions, type OptionNames } from '../client/session/call-options.js';
 import { checkedMs } from '../client/session/deadline.js';
-import { PATCH_VALIDATORS, SAVED_FORMS } from '../client/session/operations.js';
+import { PATCH_VALIDATORS, SAVED_FORMS, UPSERTS } from '../client/session/operations.js';
 import { checkPatched } from '../client/session/patch-check.js';
 import type { BatchPart } from '../kv/core/messages/messages.js';
 import type { KvOperation } from '../kv/machine/kv-operation.js';
@@ -130,10 +130,10 @@ export function writeParts(
   const saves = parts.map(({ operation }) => SAVED_FORMS.get(operation));
   const wires = parts.map(({ key, operation }, at): Parts[number] => {
     const form = saves[at]?.form;
-    return [
-      key,
-      form ? ({ form, context: { mayCreate: true }, ...toWire(operation) } as WireOperation) : toWire(operation),
-    ];
+    const context = form
+      ? { form, context: { mayCreate: true } }
+      : UPSERTS.has(operation) && { context: { isUpsert: true } };
+    return [key, { ...context, ...toWire(operation) } as WireOperation];
   });
   return writeWire(core, wires, { opened: saves.map((it) => it?.opened), ...notes }, checkOf(parts));
 }
@@ -159,7 +159,7 @@ export async function writeWire(
   check?: PartCheck,
 ): Promise<OutboxWrite> {
   const id = notes.settles;
-  if (id === undefined && core.problems.size >= PROBLEMS_MAX && !isDismissal(parts)) {
+  if (id === undefined && core.problems.size - core.problems.lostOperations >= PROBLEMS_MAX && !isDismissal(parts)) {
     const advice = 'Retry or dismiss the entries of device.problems.';
     throw new BaristaError('ERR_OVERLOADED', `the device has ${PROBLEMS_MAX} problems`, { advice });
   }

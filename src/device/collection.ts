@@ -123,7 +123,10 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
   /** For `useField`: puts a text or number, or patches it into one `field` of a value, as a draft (drafts.ts). */
   async writeDraft(key: string, value: V, field?: string, create = false): Promise<DraftOutcome> {
     const patch = { [field ?? '']: value } as FieldsOf<V>;
-    const part = field === undefined ? this.part.put(key, value) : this.part.merge(key, patch, undefined, { create });
+    const part =
+      field === undefined
+        ? this.part.put(key, value)
+        : this.part.merge(key, patch, undefined, create ? {} : { create });
     // A draft that creates its record can only be replaced by another that does.
     const draft = `${field}/${create && field !== undefined ? '+' : ''}`;
     return (await writeParts(this.#core, [encodePart(utf8, part)], { draft })).outcome();

@@ -10,7 +10,7 @@ import type { DeviceWrite, Problem } from './api.js';
 import { writeWire } from './calls.js';
 import type { DeviceCore } from './core/device-core.js';
 import { isPlainPatch, type WirePatch } from './core/patch-context.js';
-import type { StoredProblem } from './core/problem-list.js';
+import { isLostOperation, type StoredProblem } from './core/problem-list.js';
 import { fromWire, fromWireError, toWire } from './protocol/values.js';
 import { type Loss, repeating, restoring } from './repeating.js';
 
@@ -63,7 +63,7 @@ function removeSeen(core: DeviceCore, problems: readonly Seen[]): Promise<void> 
   );
 }
 
-/** Keeps the public form of a device's problems, in which the patches of one record that have one cause are one problem. */
+/** Keeps the public form of a device's problems, in which the changes of one key that have one cause are one problem. */
 export class Problems {
   readonly #core: DeviceCore;
   /** By cause, the stored problems, oldest first, and their public form once it was asked for. */
@@ -111,8 +111,11 @@ export class Problems {
   }
 }
 
-/** Patches of one key share a cause if they have lost to one write, found no record, or were made on one state and lack the permission. */
-function causeOf({ id, parts, message, rule, wonAt, after }: StoredProblem): string {
+/** Changes of one key share a cause if they have lost to one write, found no record, or were made on one state and lack the permission. */
+function causeOf(problem: StoredProblem): string {
+  const { id, parts, message, rule, wonAt, after } = problem;
+  if (isLostOperation(problem)) return JSON.stringify([parts[0]?.[0], rule, wonAt, 'operations']);
+
   // A hook judges each write by itself, whereas a permission is for the whole key.
   const time = message.includes('may not write') ? after : (wonAt ?? rule);
   const [first, second] = parts;
@@ -124,11 +127,15 @@ function orderOf({ number, stamp = '' }: StoredProblem): number {
   return number ?? Number.parseInt(stamp, 10);
 }
 
-/** The patches of one cause, shown as one. An application that reads only the first write of a problem then misses nothing. */
+/** The patches or increments of one cause, shown as one. An application that reads only the first write of a problem then misses nothing. */
 function partsOf(members: readonly StoredProblem[]): StoredProblem['parts'] {
   const parts = members.flatMap((it) => it.parts);
   const [first] = parts;
   if (!members[1] || !first) return parts;
+  if (isLostOperation(members[1])) {
+    const by = parts.reduce((sum, [, it]) => (it.kind === 'increment' ? sum + it.by : Number.NaN), 0);
+    return Number.isSafeInteger(by) ? [[first[0], { kind: 'increment', by }]] : parts;
+  }
   return [[first[0], parts.map(([, it]) => it as WirePatch).reduce(joined)]];
 }
 
@@ -185,12 +192,13 @@ function problemOf(core: DeviceCore, members: readonly StoredProblem[]): Problem
     }
     // The write comes first, so that an interruption loses nothing. It keeps its condition, or a failed booking would
     // take the room from its guest.
-    const { write, isPartial } = await writeAgain(
-      core,
-      partsOf(open),
-      open.at(-1) as StoredProblem,
-      fields || undefined,
+    // Each operation is repeated by itself, so that it counts once even if someone else restores some of them.
+    const written = await Promise.all(
+      isLostOperation(stored)
+        ? open.map((it) => writeAgain(core, it.parts, it, undefined))
+        : [writeAgain(core, partsOf(open), open.at(-1) as StoredProblem, fields || undefined)],
     );
+    const { write, isPartial } = written.at(-1) as (typeof written)[number];
     if (!isPartial) await dismiss();
     return write;
   };

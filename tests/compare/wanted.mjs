@@ -5,4 +5,54 @@
  * - `matches(difference)`: true only for the differences that this line explains. differences.mjs describes the argument.
  * - `diverges`: true if the releases then hold different data, so that the rest of the story is not compared.
  */
-export const WANTED = [];
+export const WANTED = [
+  {
+    changelog: 'A `merge` writes every field that it names',
+    matches: (it) => writesOf(it).some(isWholeMerge) && writesOf(it).some(({ isDevice }) => isDevice),
+    diverges: true,
+  },
+  {
+    changelog: 'The write that was made later wins',
+    matches: (it) =>
+      hasPair(
+        it,
+        (first) => first.isDevice && ['put', 'checkAndPut', 'delete'].includes(first.verb),
+        () => true,
+      ),
+    diverges: true,
+  },
+  {
+    changelog: 'A patch no longer brings a removed record back as a fragment',
+    matches: (it) => hasPair(it, (first) => first.verb === 'delete' || first.value?.dose === null, isPatch),
+    diverges: true,
+  },
+];
+
+/** The writes on records up to a difference. None can explain a difference in traffic or in a call's result. */
+function writesOf({ aspect, moments }) {
+  if (!['values', 'absent', 'conflicts', 'problems'].includes(aspect)) return [];
+  return moments.now
+    .map(({ step: [verb, node, key, value] }) => ({
+      verb,
+      node,
+      key,
+      value,
+      isDevice: ['ana', 'ben', 'tablet'].includes(node),
+    }))
+    .filter(({ key }) => key === '1' || key === '2');
+}
+
+function isWholeMerge({ verb, value }) {
+  return (verb === 'merge' || verb === 'batch') && ['gate', 'by', 'dose'].every((name) => name in value);
+}
+
+function isPatch({ verb, isDevice }) {
+  return isDevice && (verb === 'merge' || verb === 'batch');
+}
+
+/** True if two nodes have written one record, in this order. */
+function hasPair(difference, isFirst, isSecond) {
+  const writes = writesOf(difference);
+  const follows = (first) => (it) => it.key === first.key && it.node !== first.node && isSecond(it);
+  return writes.some((first, at) => isFirst(first) && writes.slice(at + 1).some(follows(first)));
+}

@@ -212,22 +212,22 @@ describe('a put that arrives late from a replica with a slower clock', () => {
 
   const append = (server) => server.apply('note', { kind: 'append', bytes: new Uint8Array([33]) });
   const FIRSTS = [
-    ['a put that it overrules', { first: (_, syncBen) => syncBen() }, 'late'],
-    ['a put that is pruned', { first: (a) => a.put('note', 'one'), meanwhile: (a) => a.put('note', 'two') }, 'late'],
-    ['an append', { first: append }, 'late!'],
+    ['a put that it overrules', { first: (_, syncBen) => syncBen() }],
+    ['a put that is pruned', { first: (a) => a.put('note', 'one'), meanwhile: (a) => a.put('note', 'two') }],
+    ['an append', { first: append }],
   ];
 
   describe.each([
     ['in the log', false],
     ['compacted', true],
   ])('and is %s', (_, compacts) => {
-    test.each(FIRSTS)('is a conflict, although the winner had %s with a later stamp', async (_, steps, total) => {
+    test.each(FIRSTS)('is a conflict, although the winner had %s with a later stamp', async (_, steps) => {
       const { world, servers } = await overwrittenUnseen(steps, compacts);
       for (const pass of [() => world.exchange(...servers), () => world.compact(servers)]) {
         await pass();
         for (const server of servers) {
           expect(server.get('note')).toBe('Ana');
-          expect(server.losers()).toContain(compacts ? total : 'late');
+          expect(server.losers()).toContain('late');
         }
       }
     });

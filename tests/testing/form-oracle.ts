@@ -11,22 +11,22 @@ const NAMES = ['ana', 'ben', 'cem'];
 const [ROOF, DOOR] = Object.keys(BLANK);
 
 /**
- * What a person does: each step saves in one way, after answering one question or none. A `put`, a `form` that merges all fields
+ * What a person does: each step saves in one way, after answering one question or none. A `put`
  * and a `save` mean only that answer. A `patch` means all that it names, as does one that has both answers (`partial`), and one
  * that repeats an answer (`confirm`).
  */
 export const SCRIPTS = [
   [['patch', ROOF]],
   [['patch', DOOR]],
-  [['form', ROOF]],
-  [['form', null]],
+  [['save', ROOF]],
+  [['save', null]],
   [['put', ROOF]],
   [['put', DOOR]],
   [
-    ['form', DOOR],
-    ['form', ROOF],
+    ['save', DOOR],
+    ['save', ROOF],
   ],
-  [['form', DOOR]],
+  [['save', DOOR]],
   [['put', null]],
   [
     ['patch', ROOF],
@@ -42,16 +42,14 @@ export const SCRIPTS = [
   ],
   [
     ['put', ROOF],
-    ['form', DOOR],
+    ['save', DOOR],
   ],
   [
-    ['form', ROOF],
-    ['form', ROOF],
+    ['save', ROOF],
+    ['save', ROOF],
   ],
   [['partial', ROOF]],
   [['confirm', ROOF]],
-  [['save', ROOF]],
-  [['save', null]],
   [
     ['save', DOOR],
     ['partial', ROOF],
@@ -95,13 +93,10 @@ function expectedValue({ scripts, edits }, { order, isBlank, hasBackend, isCutOf
   if (order.length === 1 || !order.some(hasPut)) return Object.assign({}, BLANK, ...edits);
   if (order.length > 2 || hasBackend || order.some((person) => hasPut(person) && scripts[person].length > 1))
     return undefined;
-  // A put replaces the whole value if it is the last write in both orders. It loses whole to a later change.
+  // A put replaces the whole value if it is the last write in both orders. It loses whole to a later put or blank form.
   if (order[0] === 0) return hasPut(1) ? { ...BLANK, ...edits[1] } : { ...BLANK, ...edits[0], ...edits[1] };
-  const isOverruled =
-    hasPut(0) && (isBlank || hasPut(1) || Object.entries(edits[1]).some(([field, it]) => it !== BLANK[field]));
-  if (isOverruled) return { ...BLANK, ...edits[1] };
-  // A confirmation changes nothing, so a put that arrives later undoes it. That must be listed.
-  return hasPut(0) ? { ...BLANK, ...edits[0] } : { ...BLANK, ...edits[0], ...edits[1] };
+  const isOverruled = hasPut(0) && (isBlank || hasPut(1));
+  return isOverruled ? { ...BLANK, ...edits[1] } : { ...BLANK, ...edits[0], ...edits[1] };
 }
 
 /** Plays stories with a build of the library, and returns each difference from the expected outcome. */
@@ -153,7 +148,7 @@ export async function play({ createCluster, json }, stories, setting) {
         };
         const form = nested({ ...BLANK, ...Object.assign(edits[person], edit) });
         if (save === 'save') return jobs.save(key, nested(shown), form);
-        return save === 'put' ? jobs.put(key, form) : jobs.merge(key, save === 'form' ? form : nested(edit));
+        return save === 'put' ? jobs.put(key, form) : jobs.merge(key, nested(edit));
       });
       await Promise.all(writing);
     }

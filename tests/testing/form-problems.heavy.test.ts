@@ -50,18 +50,24 @@ describe.each([2_000, 3_600_000])('with waits of %i ms,', (waitMs) => {
     record: [(it) => it.delete('1'), { wall: 'damp' }],
   };
 
-  describe.each(Object.keys(REMOVALS))('an edit that revives a %s', (what) => {
+  describe.each(Object.keys(REMOVALS))('an edit of a removed %s', (what) => {
     const [remove, patch] = REMOVALS[what];
+    // A field is whole by itself. The others would be fragments.
+    const revives = what === 'field';
 
     test('is listed', async () => {
       const { office, ana, wait, sync, listed } = await site(QUESTIONS, waitMs);
       await remove(office);
+      const removed = await office.get('1');
       await wait();
       await jobs(ana).merge('1', patch);
       for (let round = 0; round < 2; round++) {
         await sync();
-        expect(await office.get('1')).toMatchObject(patch);
-        expect(await listed()).toMatchObject([{ rule: 'late', operation: { value: patch } }]);
+        expect(await office.get('1')).toEqual(revives ? { ...removed, ...patch } : removed);
+        expect(await listed()).toMatchObject([
+          { rule: revives ? 'late' : 'inapplicable', operation: { value: patch } },
+        ]);
+        expect(ana.problems).toHaveLength(revives ? 0 : 1);
       }
     });
 
@@ -76,11 +82,15 @@ describe.each([2_000, 3_600_000])('with waits of %i ms,', (waitMs) => {
         await step();
         await wait();
       }
+      const removed = await office.get('1');
       await sync([ben, ship]);
+      const rule = when === 'before' ? 'overwritten' : revives ? 'late' : 'inapplicable';
       for (let round = 0; round < 2; round++) {
         await sync();
-        for (const at of [office, jobs(ship)])
-          expect(await listed(at)).toMatchObject([{ rule: 'late', operation: { value: patch } }]);
+        for (const at of [office, jobs(ship)]) {
+          expect(await at.get('1')).toEqual(rule === 'late' ? { ...removed, ...patch } : removed);
+          expect(await listed(at)).toMatchObject([{ rule, operation: { value: patch } }]);
+        }
       }
     });
   });
@@ -165,23 +175,17 @@ describe.each([2_000, 3_600_000])('with waits of %i ms,', (waitMs) => {
     expect([await office.get('1'), await listed()]).toEqual([{ roof: 'leaks' }, []]);
   });
 
-  test('a new field beside a put is no conflict, and an unchanged form revives nothing', async () => {
+  test('a new field beside a put is no conflict', async () => {
     const { office, ana, sync, listed } = await site({ roof: '' }, waitMs);
     await office.put('1', { roof: 'fine' });
     await jobs(ana).merge('1', { door: 'jammed' });
     await sync();
     expect([await office.get('1'), await listed()]).toEqual([{ roof: 'fine', door: 'jammed' }, []]);
-
-    await sync([ana]);
-    await office.delete('1');
-    await jobs(ana).merge('1', await jobs(ana).get('1'));
-    await sync();
-    expect([await office.get('1'), await listed(), ana.problems]).toEqual([undefined, [], []]);
   });
 
   test('the retry of a form that lost to a delete writes only its edit to a new record', async () => {
     const { office, ana, ben, wait, sync } = await site({ roof: '', door: '' }, waitMs);
-    await jobs(ana).merge('1', { roof: 'leaks', door: '' });
+    await jobs(ana).save('1', { roof: '', door: '' }, { roof: 'leaks', door: '' });
     await wait();
     await office.delete('1');
     await sync();
@@ -196,8 +200,8 @@ describe.each([2_000, 3_600_000])('with waits of %i ms,', (waitMs) => {
   test('a form with empty answers does not undo an answer at another server', async () => {
     const blank = { site: 'Mill Lane', roof: null, door: null };
     const { office, ship, ana, ben, sync, listed } = await site(blank, waitMs, { bensServer: 'ship' });
-    await jobs(ana).merge('1', { ...blank, roof: 'leaks' });
-    await jobs(ben).merge('1', { ...blank, door: 'jammed' });
+    await jobs(ana).save('1', blank, { ...blank, roof: 'leaks' });
+    await jobs(ben).save('1', blank, { ...blank, door: 'jammed' });
     await sync([ben], [ship]);
     await sync([ben, ship]);
     await sync();
@@ -208,7 +212,7 @@ describe.each([2_000, 3_600_000])('with waits of %i ms,', (waitMs) => {
     const { office, ana, wait, sync, listed } = await site({ roof: '', door: '' }, waitMs);
     await jobs(ana).merge('1', { roof: 'leaks' });
     await wait();
-    await office.merge('1', { roof: '', door: 'fine' });
+    await office.save('1', { roof: '', door: '' }, { roof: '', door: 'fine' });
     for (let round = 0; round < 2; round++) {
       await sync();
       expect([await office.get('1'), await listed(), ana.problems]).toEqual([{ roof: 'leaks', door: 'fine' }, [], []]);
@@ -353,7 +357,8 @@ test.each(['put', 'merge'])(
     };
     const reaction = backend();
     await jobs(ana).put('1', { number: 0, note: '' });
-    for (let length = 1; length <= 300; length++) await jobs(ana)[save]('1', { number: 0, note: 'x'.repeat(length) });
+    const repeated = save === 'put' && { number: 0 };
+    for (let length = 1; length <= 300; length++) await jobs(ana)[save]('1', { ...repeated, note: 'x'.repeat(length) });
     await sync();
     await reaction;
     await cluster.converge();
@@ -380,12 +385,13 @@ test.each(['delete', 'put', 'refusal'])('twenty answers that one %s undoes are o
   expect([await office.get('1'), ana.problems, await listed()]).toEqual([{ ...answers('yes'), at: 19 }, [], []]);
 });
 
-test('a hook sees the repeated fields of a form that are in effect', async () => {
+test('a hook sees the fields of a patch that apply', async () => {
   const judged = [];
   const validate = ({ changes }) => judged.push(changes[0].value.json) > 0;
-  const { office, ana, ben, sync } = await site({ by: 'ana', roof: '', door: '' }, 2_000, { web: { validate } });
-  await office.merge('1', { door: 'fine' });
+  const { office, ana, ben, wait, sync } = await site({ by: 'ana', roof: '', door: '' }, 2_000, { web: { validate } });
   await jobs(ana).merge('1', { by: 'ana', roof: 'leaks', door: '' });
+  await wait();
+  await office.merge('1', { door: 'fine' });
   await sync([ben]);
   expect(judged).toEqual([{ by: 'ana', roof: 'leaks' }]);
 });

@@ -21,7 +21,7 @@ function settingsOf(people) {
 }
 
 /** A put that a form follows may be listed with no fields. Every edit is in effect, and a retry writes nothing. */
-const EMPTY_PROBLEM = /^extra: (?:ana has a problem in |ben has a problem in .* \| )put,\/answers\/roof,form,/;
+const EMPTY_PROBLEM = /^extra: (?:ana has a problem in |ben has a problem in .* \| )put,\/answers\/roof,save,/;
 
 const check = (stories) => async (setting) => {
   const differences = (await play({ createCluster, json }, stories, setting)).filter((it) => !EMPTY_PROBLEM.test(it));

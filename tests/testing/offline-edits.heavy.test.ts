@@ -71,7 +71,7 @@ describe.each([2_000, HOUR_MS])('with waits of %i ms,', (waitMs) => {
   test.each([
     ['a patch', (it) => it.merge('7', { note: 'new' }), ['/note']],
     ['a put', (it) => it.put('7', { ...FIRST, note: 'new' }), ['/note']],
-    ['a form', (it) => it.merge('7', { ...FIRST, note: 'new' }), ['/note']],
+    ['a form', (it) => it.save('7', FIRST, { ...FIRST, note: 'new' }), ['/note']],
     [
       'a conditional put',
       (it) => it.merge('7', { ...FIRST, note: 'new' }, 'first-wins@1', { expects: FIRST }),
@@ -96,7 +96,7 @@ describe.each([2_000, HOUR_MS])('with waits of %i ms,', (waitMs) => {
 
   test('an old form keeps a later change of a field that it only repeats', async () => {
     const { office, till, wait, sync, listed } = await shop({ 7: FIRST });
-    await docs(till).merge('7', { ...FIRST, note: 'no sugar' });
+    await docs(till).save('7', FIRST, { ...FIRST, note: 'no sugar' });
     await wait();
     await docs(office).merge('7', { paid: true });
     await sync();
@@ -132,7 +132,7 @@ describe.each([2_000, HOUR_MS])('with waits of %i ms,', (waitMs) => {
     expect(writesOf(till)).toMatchObject([{ key: 'best' }, { key: 'seed', ttlMs: 100 * HOUR_MS }]);
   });
 
-  test('sales from before a stock-take all count, and are listed once until that is dismissed', async () => {
+  test('sales from before a stock-take lose to it, and are one problem of each device', async () => {
     const { cluster, office, till, kiosk, wait, sync, listed } = await shop({ beans: 1_000 });
     cluster.partition(till, kiosk);
     for (const device of [till, kiosk]) for (let i = 0; i < 50; i++) await device.counters('').increment('beans', -1);
@@ -141,15 +141,12 @@ describe.each([2_000, HOUR_MS])('with waits of %i ms,', (waitMs) => {
     await wait();
     cluster.partition(kiosk);
     await cluster.converge();
-    expect([await docs(office).get('beans'), await listed(), till.problems]).toMatchObject([
-      850,
-      [{ rule: 'late' }],
-      [],
-    ]);
+    expect([await docs(office).get('beans'), writesOf(till)]).toMatchObject([900, [{ by: -50 }]]);
+    expect(await listed()).toHaveLength(50);
 
     await office.dismiss({ prefix: '' });
     await sync();
-    expect([await docs(office).get('beans'), await listed()]).toMatchObject([800, [{ rule: 'late' }]]);
+    expect([await docs(office).get('beans'), writesOf(till), writesOf(kiosk)]).toMatchObject([900, [], [{ by: -50 }]]);
   });
 
   test('a late sale becomes a problem when another offline count overwrites it', async () => {
@@ -181,23 +178,20 @@ describe.each([2_000, HOUR_MS])('with waits of %i ms,', (waitMs) => {
     await docs(office).merge('closed', { open: false });
     await sync();
     const texts = (await docs(office).scan().toArray()).map(({ key, value }) => `${key} ${value.text}`);
-    expect(texts).toEqual(['closed old', 'saved final', 'seeded final']);
-    expect(writesOf(till)).toMatchObject([{ key: 'closed', kind: 'put' }]);
+    expect(texts).toEqual(['closed final', 'saved final', 'seeded final']);
+    expect([(await docs(office).get('closed')).open, writesOf(till)]).toEqual([false, []]);
   });
 
-  test('a device is never told of a total that it did not write', async () => {
+  test('a device is told of its sales that lose to an offline count, also if they are compacted', async () => {
     const { office, till, kiosk, wait, sync, listed } = await shop({ beans: 100 });
     for (let i = 0; i < 2; i++) await kiosk.counters('').increment('beans', -5);
     await wait();
     await docs(till).put('beans', 500);
     await sync();
-    const isCompacted = waitMs === HOUR_MS;
-    expect([writesOf(kiosk).map(({ by }) => by), (await listed()).length]).toEqual(
-      isCompacted ? [[], 1] : [[-5, -5], 2],
-    );
+    expect([writesOf(kiosk).map(({ by }) => by), (await listed()).length]).toEqual([[-10], 2]);
     for (const problem of kiosk.problems) await problem.retry();
     await sync();
-    expect(await docs(office).get('beans')).toBe(isCompacted ? 500 : 490);
+    expect(await docs(office).get('beans')).toBe(490);
   });
 
   test('a retry keeps its condition, and a restore does not', async () => {

@@ -7,11 +7,18 @@ import { createCluster } from '../../src/testing/library.js';
 /* Plays each pair of operations on each kind of value, and compares the results with the table in the guide. */
 
 const GUIDE = readFileSync(new URL('../../docs/guide/offline-edits.md', import.meta.url), 'utf8');
-const TABLE = new Map(
-  [...GUIDE.matchAll(/^\| (.+) \| (.+) \| (.+) \| (.+) \|$/gm)]
-    .slice(1)
-    .map(([, offline, later, replica, device]) => [`${offline}; ${later}`, { replica, device }]),
-);
+const rowsUnder = (heading) =>
+  GUIDE.split(`${heading}\n`)[1]
+    .split('\n\n')
+    .find((it) => it.trim().startsWith('|'))
+    .trim()
+    .split('\n')
+    .slice(2)
+    .map((row) => row.slice(2, -2).split(' | '));
+const tableUnder = (heading) =>
+  new Map(rowsUnder(heading).map(([offline, other, result]) => [`${offline}; ${other}`, result]));
+const TABLE = tableUnder('## What each pair of writes gives');
+const OF_DEVICES = tableUnder('### Where a device differs');
 
 const valuesOf = (store) => store.collection('', json());
 
@@ -81,18 +88,22 @@ const STORIES = Object.entries(KINDS).flatMap(([name, [first, operationsOf]]) =>
 
 const isBlind = ({ kind }) => kind === 'put' || kind === 'delete';
 
-function rowOf({ first, a, b }): string {
-  const others = 'Increment, append or other merge';
+function rowOf({ a, b }): string {
+  if (isBlind(b)) return 'Any; Put or delete';
   if (b.kind === 'patch' && ['put', 'seed'].includes(a.kind)) return 'Put or `putIfAbsent`; Patch of one of its fields';
-  if (isBlind(a)) return `Put or delete; ${isBlind(b) ? 'Put or delete' : 'Any other change'}`;
-  if (a.kind === 'other') return `${others}; ${isBlind(b) ? 'Put or delete' : others}`;
-  if (a.kind === 'seed')
-    return `\`putIfAbsent\`; ${{ put: 'Put', delete: 'Delete', seed: '`putIfAbsent`' }[b.kind] ?? 'Any other change'}`;
-  if (a.field === b.field)
-    return a.kind === 'patch' ? 'Patch; Change of the same field' : 'Set change; Change of the same member';
-  if (b.kind !== 'put')
-    return `Patch or set change; ${b.kind === 'delete' ? 'Delete' : 'Change of another field or member'}`;
-  return `Patch or set change; Put that ${a.read(first) === a.read(b.on()) ? 'leaves it alone' : 'changes the field or member'}`;
+  if (a.kind === 'seed' && b.kind === 'seed') return '`putIfAbsent`; `putIfAbsent`';
+  if (a.field === undefined || a.field !== b.field) return 'Any; Any other change';
+  return a.kind === 'patch' ? 'Patch; Change of the same field' : 'Set change; Change of the same member';
+}
+
+/** The row of the table of differences; undefined if a device gets the result of a replica. */
+function differenceOf({ key, first, a, b }): string | undefined {
+  if (a.kind === 'patch' && b.kind === 'put' && a.read(first) === a.read(b.on()))
+    return 'Patch; Later put that leaves its fields alone';
+  if (a.kind === 'delete' && b.kind === 'patch') return 'Delete; Later patch';
+  if (a.kind === 'seed' && ['seed', 'patch'].includes(b.kind))
+    return '`putIfAbsent`; Later `putIfAbsent`, or patch of one of its fields';
+  return key === 'text-1-1' ? 'Append; Later append' : undefined;
 }
 
 test('each row of the table has stories, and each story a row', () => {
@@ -128,10 +139,14 @@ test.each(SETTINGS)('an offline %s and a later %s, %i ms apart', async (writer, 
     const conflicts = await servers[0].conflicts().toArray();
     for (const story of STORIES) {
       const { key, first, a, b } = story;
-      const isIdle = writer === 'device' && rowOf(story).endsWith('Any other change') && isEqual(b.on(first), first);
-      const [result, listed] = (isIdle ? 'Offline' : TABLE.get(rowOf(story))[writer]).split(', ');
+      const findsNoRecord = writer === 'replica' && other === 'device' && a.kind === 'delete' && b.kind === 'patch';
+      const difference = findsNoRecord
+        ? 'Patch of some fields; Earlier delete that the device has not seen'
+        : writer === 'device' && differenceOf(story);
+      const [result, listed] = (OF_DEVICES.get(difference) || TABLE.get(rowOf(story))).split(', ');
       const expected = {
         Offline: a.on(first),
+        Earlier: a.on(first),
         Later: b.on(first),
         Both: b.on(a.on(first)),
         Reversed: a.on(b.on(first)),
@@ -143,12 +158,17 @@ test.each(SETTINGS)('an offline %s and a later %s, %i ms apart', async (writer, 
       for (const store of [...servers, node])
         check('value', await valuesOf(store.session?.() ?? store).get(key), expected);
 
-      const isSatisfied = a.kind !== 'seed' && isEqual(a.on(b.on(first)), b.on(first));
-      const isRevival = a.kind === 'delete' && b.kind === 'patch' && writer === 'replica' && other === 'device';
-      if (!isSatisfied && !isIdle)
-        check('conflicts', conflicts.filter((it) => it.key === key).length, listed || isRevival ? 1 : 0);
+      const isSatisfied = isEqual(a.on(b.on(first)), b.on(first)) && (a.kind !== 'seed' || b.kind === 'put');
+      const isRevival = a.kind === 'delete' && b.kind === 'patch' && writer === 'replica';
+      // A device's put repeats the field, and a device is told of each loss.
+      const isRepeat = writer === 'device' && a.kind === 'put' && b.field === 'b' && b.kind === 'patch';
+      const hasProblem =
+        writer === 'device' && !isSatisfied && (result === 'Later' || (result === 'Both' && !!listed && !isRepeat));
+      const count = conflicts.filter((it) => it.key === key).length;
+      if (!isSatisfied) check('conflicts', count, (listed && !isRepeat) || isRevival || hasProblem ? 1 : 0);
       const problems = node.problems?.filter(({ writes }) => writes[0].key === key);
-      if (problems) check('problems', problems.length, result === 'Later' && !isSatisfied ? 1 : 0);
+      if (problems && a.kind !== 'seed') check('problems', problems.length, hasProblem ? 1 : 0);
+      else if (problems) check('problems', problems.length, result === 'Later' ? 1 : 0);
     }
     expect(faults, when).toEqual([]);
     for (let round = 0; round < 2; round++) await cluster.advance(3_600_000);

@@ -79,7 +79,7 @@ describe.each([2_000, 3_600_000])('with waits of %i ms,', (waitMs) => {
   test.each([
     ['put', 'office'],
     ['merge', 'ship'],
-  ])('a confirmation is listed if an earlier %s at the %s undoes it', async (call, anasServer) => {
+  ])('a confirmation beside an earlier %s at the %s is in effect or listed', async (call, anasServer) => {
     const { office, ship, ana, sync, listed } = await site(CHART, waitMs, { anasServer });
     await sync([ana], [ship]);
     await docs(ana)[call]('1', { ...CHART, gate: 'open' });
@@ -87,17 +87,19 @@ describe.each([2_000, 3_600_000])('with waits of %i ms,', (waitMs) => {
     await office.merge('1', { gate: 'locked' });
     await sync([ana, ship]);
     await sync();
-    expect([(await office.get('1')).gate, fieldsOf(await listed())]).toEqual(['open', [['/gate']]]);
+    // The ship lacked the confirmation.
+    const gate = anasServer === 'ship' ? 'open' : 'locked';
+    expect([(await office.get('1')).gate, fieldsOf(await listed())]).toEqual([gate, [['/gate']]]);
   });
 
-  test('a patch of all fields applies only its differences', async () => {
+  test('a patch of all fields writes all of them', async () => {
     const { office, ana, sync, listed } = await site(CHART, waitMs);
     await sync([ana]);
     await office.merge('1', { gate: 'open' });
     await sync([ana]);
     await docs(ana).merge('1', { ...CHART, by: 'cem' });
     await sync();
-    expect([await office.get('1'), await listed()]).toEqual([{ ...CHART, gate: 'open', by: 'cem' }, []]);
+    expect([await office.get('1'), await listed()]).toMatchObject([{ ...CHART, by: 'cem' }, [{ fields: ['/gate'] }]]);
   });
 
   test("a patch of a record's only object is no form unless it names all members", async () => {
@@ -190,12 +192,12 @@ describe.each([2_000, 3_600_000])('with waits of %i ms,', (waitMs) => {
     });
   });
 
-  test('a form that merges all fields makes no fragment beside a delete that its server lacks', async () => {
+  test('a form makes no fragment beside a delete that its server lacks', async () => {
     const { office, ship, ana, sync } = await site(STOP, waitMs, { anasServer: 'ship' });
     await sync([ana, ship]);
     await office.delete('1');
     await sync([ana, ship]);
-    await docs(ana).merge('1', MOVED);
+    await docs(ana).save('1', STOP, MOVED);
     await sync([ana, ship]);
     await sync();
     expect([await office.get('1'), ana.problems.length]).toEqual([undefined, 1]);
@@ -464,7 +466,7 @@ test.each([0, 10_000, 600_000])(
     await cluster.advance(silentMs);
     await office.delete('1');
     await cluster.advance(1_000);
-    await docs(ana).merge('1', { parcels: 3 });
+    await docs(ana).merge('1', { parcels: 3 }, { create: true });
     await sync([ana, ship]);
     await sync();
     for (const at of [office, docs(ship)]) expect(await listed(at)).toMatchObject([{ rule: 'late' }]);
@@ -496,7 +498,7 @@ describe.each(['session', 'device'])('the patch of a %s that found no record is 
     await sync([ship], [ben]);
     await (writer === 'device' ? docs(ana) : office).merge('1', CHART, { create: false });
     await sync([ship], [ben]);
-    await docs(ben).merge('1', { by: 'ben' });
+    await docs(ben).merge('1', { by: 'ben' }, { create: true });
     await sync([ship]);
     await sync();
     const patch = (await listed()).find(({ rule }) => rule === 'inapplicable');
@@ -628,10 +630,10 @@ describe('a session creates a record with a null field that an offline device ha
     return world;
   }
 
-  test('a field that its form left blank removes nothing', async () => {
+  test('the null removes the field, which is listed', async () => {
     const { office, sync, listed } = await createdTwice();
     await sync();
-    expect([await office.get('1'), await listed()]).toEqual([{ state: 'paid', drink: 'tea', tag: 'x' }, []]);
+    expect([await office.get('1'), fieldsOf(await listed())]).toEqual([{ state: 'paid', drink: 'tea' }, [['/tag']]]);
   });
 
   test('a patch of the existing record removes the field', async () => {

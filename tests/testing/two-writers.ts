@@ -174,8 +174,10 @@ function judge(story, writers, record, reports, { mayListDrafts }): string[] {
     if (record?.title !== FIRST.title) explain(({ value }) => value?.title === FIRST.title);
   }
   if (mayListDrafts) {
-    const draft = story.ana.at(-2)?.patch?.title;
-    explain(({ value }) => draft !== undefined && value?.title === draft);
+    const { patch, put } = story.ana.at(-2) ?? {};
+    const draft = (patch ?? put)?.title;
+    // A put that only patches have followed is logged as a patch.
+    explain(({ kind, value }) => kind === 'merge' && draft !== undefined && value?.title === draft);
   }
   for (const { kind, value } of unexplained) faults.push(`has a false alarm: ${kind} ${JSON.stringify(value)}`);
   for (const { value, fields = [] } of reports) {

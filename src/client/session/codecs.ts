@@ -2,7 +2,8 @@ import { bytesOf, isBytes, isWellFormed, strictTextOf } from '../../base/byte-co
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import { checkOperation } from '../../kv/machine/kv.js';
-import { integerOf, membersOf } from '../../kv/machine/kv-folding.js';
+import { membersOf } from '../../kv/machine/kv-fields.js';
+import { integerOf } from '../../kv/machine/kv-folding.js';
 import { kindName } from './kind-name.js';
 import type { ValueCodec } from './value-codec.js';
 

@@ -1,11 +1,13 @@
 import { sameBytes } from '../../base/byte-codec.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { restorerOf } from '../../base/restorer.js';
 import type { Conflict } from '../../kv/core/messages/conflict.js';
 import type { Gap } from '../../kv/core/messages/gap.js';
 import type { HistoryReply } from '../../kv/core/messages/history.js';
 import type { ReadReply } from '../../kv/core/messages/messages.js';
 import type { MissingReply } from '../../kv/core/messages/missing.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
-import { hasSameStamp } from '../../kv/core/model/write.js';
+import { hasSameStamp, nameStamp } from '../../kv/core/model/write.js';
 import type { Session as Needs } from '../../kv/core/sessions/session.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { isPatch } from '../../kv/machine/kv-conflicts.js';
@@ -101,14 +103,19 @@ export class ConflictResolver<V> {
     if ('missing' in narrowed) return { ...refusedFor(missingOf(narrowed)), key };
     const { operation, undone } = narrowed;
     const limits = left();
-    const write = await this.#writer.write(key, withValidator(this.#codec, operation), limits);
+    const identity = call === 'restore' && accumulates(operation) ? restorerOf(nameStamp(only)) : undefined;
+    const write = await this.#writer
+      .write(key, withValidator(this.#codec, operation), limits, identity)
+      .catch((thrown) => {
+        if (identity === undefined || toBaristaError(thrown).code !== 'ERR_CLIENT_TIME') throw thrown;
+        throw new BaristaError('ERR_OPTION', `another user has just restored ${nameStamp(only)}`);
+      });
     if (write.kind === 'missing') return write;
-    if (!accumulates(operation)) return undone === undefined ? write : { undone, ...write };
+    if (identity === undefined) return undone === undefined ? write : { undone, ...write };
 
-    // The dismissal keeps anyone from restoring the write again. If it fails, an error would only invite that.
-    const effect = await write.effect(limits).catch(() => null);
-    if (effect?.kind !== 'no-effect')
-      await this.#writer.write(key, dismissing(reply, key, only), limits).catch(() => null);
+    // The dismissal keeps anyone from restoring the write again after the restore is compacted. If it fails, an error would
+    // only invite that. A restore that does not apply is a conflict in its place.
+    await this.#writer.write(key, dismissing(reply, key, only), limits).catch(() => null);
     return write;
   }
 

@@ -1,7 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import { BATCH_PARTS_MAX } from '../../base/limits.js';
 import type { BatchPart as CorePart } from '../../kv/core/messages/messages.js';
-import type { Form } from '../../kv/machine/json-forms.js';
+import type { Form, Opened } from '../../kv/machine/json-forms.js';
 import { checkOperation, type KvOperation } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
 import { checkOptions, type OptionNames } from './call-options.js';
@@ -52,20 +52,24 @@ export function encodeOperation<V>(codec: ValueCodec<V>, operation: Operation<V>
   const encoded = encode(codec, operation);
   const wrong = checkOperation(encoded);
   if (wrong !== null) throw wrong;
+  if (operation.kind === 'merge' && operation.create === true) UPSERTS.add(encoded);
   return withValidator(codec, encoded);
 }
 
 /** Maps an encoded merge patch to the codec that must be able to read its result. */
 export const PATCH_VALIDATORS = new WeakMap<KvOperation, ValueCodec<unknown>>();
 
-/** What `save` knows beyond its patch. `opened` is the JSON of the value that the form opened with. */
+/** What `save` knows beyond its patch. */
 export interface SavedForm {
-  readonly opened: string;
+  readonly opened: Opened;
   readonly form: Form;
 }
 
 /** Maps an encoded patch to the form that it saves. */
 export const SAVED_FORMS = new WeakMap<KvOperation, SavedForm>();
+
+/** The encoded patches that have `create: true`. */
+export const UPSERTS = new WeakSet<KvOperation>();
 
 /** Returns the operation. If it is a merge patch and the codec validates, the writer will check its result. */
 export function withValidator<V>(codec: ValueCodec<V>, operation: KvOperation): KvOperation {

@@ -2,9 +2,11 @@ import { bytesOf } from '../../base/byte-codec.js';
 import { succeed } from '../../base/outcome.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
 import { objectIn, valuesAt } from '../../kv/machine/json-fields.js';
-import { fieldsOfText, fittedPatch, overwrittenBy } from '../../kv/machine/json-forms.js';
-import type { KvOperation } from '../../kv/machine/kv.js';
+import { fittedPatch, overwrittenSince } from '../../kv/machine/json-forms.js';
+import { checkOperation, digestOf, type KvOperation } from '../../kv/machine/kv.js';
+import { checkParts } from '../../kv/machine/kv-batch.js';
 import { fieldsIn } from '../../kv/machine/kv-fields.js';
+import { fitOfForm } from '../../kv/machine/kv-fitting.js';
 import { KvFolding } from '../../kv/machine/kv-folding.js';
 import { Procedures } from '../../kv/machine/procedures.js';
 import type { Deadline } from './deadline.js';
@@ -50,7 +52,10 @@ export class PatchQueue {
       .then((values) => Promise.all(parts.map((part, i) => resultOf(part, values[i], read))))
       .then((results) => {
         deadline.check(what);
-        return { results: results.map(({ after }) => after), reply: send(results.map(({ part }) => part)) };
+        return {
+          results: results.map(({ after }) => after),
+          reply: send(withinLimits(results.map(({ part }) => part))),
+        };
       });
     const values = sent.then(
       ({ results }) => results,
@@ -78,9 +83,10 @@ async function resultOf(
   const saved = SAVED_FORMS.get(given);
   if (codec === undefined && saved === undefined) return { part, after: null };
   const before = known === null ? await read(key) : known;
-  if (before === null) return { part, after: null };
+  const operation = saved === undefined ? given : withForm(given, saved, before);
+  if (before === null) return { part: { key, operation }, after: null };
 
-  const operation = saved === undefined ? given : fitted(given, saved, before);
+  noteOverwritten(given, before);
   const folding = new KvFolding(before, null, BUILT_IN);
   folding.apply(operation, 0);
   const after = folding.value();
@@ -88,12 +94,34 @@ async function resultOf(
   return { part: { key, operation }, after };
 }
 
-/** Fits the patch of a form to its record, and notes what it overwrites. */
-function fitted(patch: KvOperation, { opened, form }: SavedForm, record: Uint8Array | undefined): KvOperation {
-  const current = objectIn(record);
-  if (patch.kind !== 'merge' || current === undefined) return patch;
-  const value = fittedPatch(patch.value, form, record);
-  const paths = overwrittenBy(fieldsIn(value), fieldsOfText(opened), fieldsOfText(current));
+/**
+ * Adds its form to a patch, and asks the replica to report any other value than the one that was `read`. A replica drops the
+ * form while a member could not read it, so the patch is also fitted to that value here.
+ */
+function withForm(patch: KvOperation, { form }: SavedForm, read: Seen): KvOperation {
+  if (patch.kind !== 'merge') return patch;
+  const value = fittedPatch(patch.value, form, read ?? undefined);
+  const fit = fitOfForm(value, form);
+  const plain = { ...patch, value, ...(read !== null && { read: read === undefined ? 0 : digestOf(read) }) };
+  return fit !== undefined && checkOperation({ ...plain, fit }) === null ? { ...plain, fit } : plain;
+}
+
+/** Returns the parts without their forms if those make the batch too large. */
+function withinLimits(parts: Parts): Parts {
+  if (parts.length === 1 || checkParts(parts) === null) return parts;
+  return parts.map(({ key, operation }) => {
+    if (operation.kind !== 'merge') return { key, operation };
+    const { fit: _, ...plain } = operation;
+    return { key, operation: plain };
+  });
+}
+
+/** Notes what a saved form has overwritten in the value to which its patch was applied. */
+export function noteOverwritten(patch: KvOperation, record: Seen): void {
+  const saved = SAVED_FORMS.get(patch);
+  const current = objectIn(record ?? undefined);
+  if (saved === undefined || patch.kind !== 'merge' || !record || current === undefined) return;
+  const paths = overwrittenSince(saved.opened, fieldsIn(fittedPatch(patch.value, saved.form, record)), record);
   if (paths.length > 0) OVERWRITTEN.set(patch, bytesOf(valuesAt(current, paths)));
-  return { ...patch, value };
+  else OVERWRITTEN.delete(patch);
 }

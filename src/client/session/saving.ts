@@ -41,7 +41,10 @@ export function savePart<V>(
     key,
     value: codecOfFields(codec).decode(bytesOf(patch)),
     procedure: isNew ? PATCH_CREATING : PATCH_EXISTING,
-    [SAVED_FORM]: { opened, form } satisfies SavedForm,
+    [SAVED_FORM]: {
+      opened: { json: opened, reopened: (record) => textThrough(codec, record) },
+      form,
+    } satisfies SavedForm,
   };
   return withPartCodec(codec, { kind: 'save', key, patch: withPartCodec(codec, merge) as BatchPart<never> });
 }
@@ -73,6 +76,14 @@ function objectTextOf<V>(codec: ValueCodec<V>, name: string, value: V): string {
     undefined,
     OBJECT_ADVICE,
   );
+}
+
+function textThrough<V>(codec: ValueCodec<V>, record: Uint8Array): string | undefined {
+  try {
+    return objectIn(encodeValue(codec, codec.decode(record)));
+  } catch {
+    return undefined;
+  }
 }
 
 function pointersOf(option: string, names: unknown = []): readonly string[] {

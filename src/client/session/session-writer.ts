@@ -16,7 +16,7 @@ import { Deadline } from './deadline.js';
 import { FirstReplica } from './first-replica.js';
 import { missingWrites } from './missing-writes.js';
 import { CALL_OPTIONS } from './option-names.js';
-import type { PatchQueue, Seen } from './patch-queue.js';
+import { noteOverwritten, type PatchQueue, type Seen } from './patch-queue.js';
 import type { Ask } from './route.js';
 import { missingOf, type SessionRequests } from './session-requests.js';
 import { accepted, refusedFor } from './write-progress.js';
@@ -26,6 +26,7 @@ const UNREADABLE: ReadonlySet<ErrorCode> = new Set(['ERR_DENIED', 'ERR_PROCEDURE
 const UNKNOWN = { kind: 'unknown' } as const;
 
 type Parts = readonly CorePart<KvOperation>[];
+type Identity = Pick<Submission<KvOperation>, 'client' | 'clientTime'>;
 
 /** Submits a session's encoded writes and batches, and records them in its needs. */
 export class SessionWriter {
@@ -39,8 +40,12 @@ export class SessionWriter {
     this.#patches = patches;
   }
 
-  async write(key: string, encoded: KvOperation, options: CallOptions): Promise<Write> {
-    const request = ([part]: Parts) => this.#needs.write(key, (part as Parts[number]).operation);
+  /** A write with an `identity` is made under that, instead of the session's. */
+  async write(key: string, encoded: KvOperation, options: CallOptions, identity?: Identity): Promise<Write> {
+    const request = ([part]: Parts) => {
+      const own = this.#needs.write(key, (part as Parts[number]).operation);
+      return identity === undefined ? own : { ...own, ...identity };
+    };
     const submitted = await this.#submitInTurn(encoded.kind, [{ key, operation: encoded }], request, options);
     if (submitted.kind === 'missing') return { key, ...submitted };
     return { key, effect: (limits) => this.#effectOf(key, submitted.stamp, limits), ...submitted };
@@ -98,7 +103,7 @@ export class SessionWriter {
   #submitInTurn(what: string, parts: Parts, request: (sent: Parts) => Submission<KvOperation>, options: CallOptions) {
     const submit = (sent: Parts, limits: CallOptions) => {
       this.#needs.recordTime(this.#requests.route.heard);
-      return this.submit(what, request(sent), limits);
+      return this.submit(what, request(sent), limits, parts);
     };
     if (!this.#patches.delays(parts)) return submit(parts, options);
     const deadline = new Deadline(options.timeoutMs ?? this.#requests.defaults.timeoutMs, options.signal);
@@ -126,8 +131,8 @@ export class SessionWriter {
     return written;
   }
 
-  /** Submits a request at once, without waiting for patches. */
-  async submit(what: string, request: Submission<KvOperation>, options: CallOptions) {
+  /** Submits a request at once, without waiting for patches. `given` are its parts as the program has made them. */
+  async submit(what: string, request: Submission<KvOperation>, options: CallOptions, given: Parts = []) {
     const record = trackWrite(this.#needs, request);
     const write: Ask<WriteReply> = (connection, timeoutMs, done) => connection.write(request, timeoutMs, done);
     // Another replica could fail a check of a batch that the first has accepted, and report that nothing was written.
@@ -137,6 +142,10 @@ export class SessionWriter {
     if (reply.kind === 'missing') return refusedFor(missingOf(reply));
     this.#requests.route.hear(reply.stamp.acceptTime);
     record(reply);
+    for (const { key, value } of reply.found ?? []) {
+      const part = given.find((it) => it.key === key);
+      if (part !== undefined) noteOverwritten(part.operation, value);
+    }
     return accepted(this.#requests.route, reply.stamp);
   }
 

@@ -100,7 +100,7 @@ export class Appender {
     if (shown.length > 1) pages.need(shown.map(([key]) => key));
     // A write that disowns the device's state must not be compared with it.
     const compared = (notes.sawUpTo ? [] : shown).map(([key, part], at) =>
-      described(this.#store, this.#view(), key, part, { isDraft: notes.draft !== undefined, opened: opened?.[at] }),
+      described(this.#store, this.#view(), key, part, opened?.[at]),
     );
     const parts = shown.map(([key, { operation }], at): Part => {
       // A form that overwrites a change has not seen the last one at least. A server finds the others.

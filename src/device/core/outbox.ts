@@ -1,4 +1,5 @@
 import { assert } from '../../base/outcome.js';
+import type { Opened } from '../../kv/machine/json-forms.js';
 import { NUMBER_MAX } from '../protocol/limits.js';
 import type { PushedWrite, WireOperation, Writer } from '../protocol/messages.js';
 import { isRefused, type Meta, settledOf } from './meta.js';
@@ -21,8 +22,8 @@ export interface WriteNotes extends Pick<PushedWrite, 'settles' | 'covers'> {
   readonly draft?: string | undefined;
   /** The write has not seen the changes of its keys after this accept time, so those that it overwrites are listed. */
   readonly sawUpTo?: number | undefined;
-  /** For each part that saves a form, the JSON of the value that the form opened with. */
-  readonly opened?: readonly (string | undefined)[];
+  /** For each part that saves a form, the value that the form opened with. */
+  readonly opened?: readonly (Opened | undefined)[];
 }
 
 /** A record of the outbox. `made` is corrected by the offset of that time, and `at` is the device's own clock. */
@@ -108,7 +109,7 @@ export class Outbox {
       tag,
       at,
       notes,
-      parts: operations.map(([key, operation]) => [key, { number, operation }] as const),
+      parts: operations.map(([key, operation]) => [key, { number, at, operation }] as const),
     };
     this.#unstored.set(tag, write);
     for (const [key, part] of write.parts) this.pendingOn.add(key, part);
@@ -215,11 +216,11 @@ export class Outbox {
     return Math.max(upTo, trimmed, first - 1);
   }
 
-  #index({ number, parts, length }: QueuedWrite, changed: Set<string>): void {
+  #index({ number, at, parts, length }: QueuedWrite, changed: Set<string>): void {
     this.pendingLength += length;
     if (this.isRefused(number)) return;
     for (const [key, operation] of parts) {
-      this.pendingOn.add(key, { number, operation });
+      this.pendingOn.add(key, { number, at, operation });
       changed.add(key);
     }
   }

@@ -1,5 +1,11 @@
-import { type Field, type Fields, hasField, leavesOf, pointerOf } from '../../base/fields.js';
-import { fieldsOfText, fittedPatch, namesAll, overwrittenBy } from '../../kv/machine/json-forms.js';
+import { type Field, type Fields, leavesOf, pointerOf } from '../../base/fields.js';
+import {
+  FORM_FIELDS_MAX,
+  fieldsOfText,
+  fittedPatch,
+  type Opened,
+  overwrittenSince,
+} from '../../kv/machine/json-forms.js';
 import { differencesOf, digestAt, documentFor, editOf } from '../../kv/machine/kv-edits.js';
 import { fieldsIn } from '../../kv/machine/kv-fields.js';
 import { HAD_FIELDS_MAX } from '../protocol/limits.js';
@@ -19,17 +25,13 @@ export interface Described {
   readonly operation?: WireOperation;
 }
 
-interface Origin {
-  /** True for a keystroke of a text field. */
-  readonly isDraft: boolean;
-  /** If the write saves a form, the JSON of the value that it opened with. */
-  readonly opened: string | undefined;
-}
-
 const UNKNOWN: Described = { had: [], edit: null };
 
-/** Compares a put, patch or set change with the device's state, and with what the device showed. It runs within a read. */
-export function described(store: Store, view: View, key: string, part: PendingPart, origin: Origin): Described {
+/**
+ * Compares a put, patch or set change with the device's state, and with what the device showed. It runs within a read.
+ * `opened` is set if the write saves a form.
+ */
+export function described(store: Store, view: View, key: string, part: PendingPart, opened?: Opened): Described {
   const { operation: wire, number } = part;
   const isObjectPut = wire.kind === 'put' && typeof wire.value === 'string' && wire.value.startsWith('{');
   if (!(isObjectPut || wire.kind === 'merge' || 'member' in wire)) return UNKNOWN;
@@ -59,43 +61,37 @@ export function described(store: Store, view: View, key: string, part: PendingPa
   }
 
   if (!isPlainPatch(wire)) return { had: digestsOf(leavesOf(editOf(operation)), () => state), edit: null };
-  if (wire.form === undefined) return describedPatch(wire, state, shownBefore(), origin.isDraft);
-  const value = toData(fittedPatch(fromData(wire.value), wire.form, view.valueBefore(key, number))) as string;
-  return describedSave({ ...wire, value }, state, shownBefore(), entry && origin.opened);
+  if (wire.form === undefined) return describedPatch(wire, state, shownBefore());
+  const record = view.valueBefore(key, number);
+  const value = toData(fittedPatch(fromData(wire.value), wire.form, record)) as string;
+  return describedSave({ ...wire, value }, state, record, entry && opened);
 }
 
-function describedPatch(
-  wire: WirePatch,
-  state: Fields | undefined,
-  shown: Fields | undefined,
-  isDraft: boolean,
-): Described {
+function describedPatch(wire: WirePatch, state: Fields | undefined, shown: Fields | undefined): Described {
   const patch = fieldsOfText(wire.value);
   const fields = leavesOf(patch);
   const had = digestsOf(fields, () => state);
-  const sizes = sizesOf(patch, shown);
+  const sizes = sizesOf(patch, shown).filter(([pointer]) => pointer !== '' || wire.context?.isUpsert !== true);
   const context = sizes.length > 0 && {
     operation: { ...wire, context: { ...wire.context, sizes: Object.fromEntries(sizes) } },
   };
-
-  // Programs for release 0.7.0 save a form by merging all its fields, and mean only the differences.
-  const isWholeForm = !isDraft && typeof shown === 'object' && namesAll(patch, shown);
-  const repeated = isWholeForm ? fields.flatMap((field, at) => (hasField(shown, field) ? at : [])) : [];
-  return { had, edit: repeated.length > 0 ? { repeated, isWholeForm } : { repeated }, ...context };
+  const partial = sizes.slice(0, FORM_FIELDS_MAX).map(([pointer]) => pointer);
+  return { had, edit: partial.length > 0 ? { repeated: [], partial } : { repeated: [] }, ...context };
 }
 
 /** A save that overwrites a change which the form did not show counts as made without it, so that change is listed. */
 function describedSave(
   wire: WirePatch,
   state: Fields | undefined,
-  shown: Fields | undefined,
-  opened?: string,
+  record: Uint8Array | undefined,
+  opened?: Opened,
 ): Described {
+  const shown = record && fieldsIn(record);
   const patch = fieldsOfText(wire.value);
-  const before = opened === undefined ? undefined : fieldsOfText(opened);
+  const before = opened && fieldsOfText(opened.json);
   // A value that differs from the state is that of the device's own pending write.
   const isOfState = (path: readonly string[]): boolean => digestAt(state, { path }) === digestAt(shown, { path });
-  const paths = before && state && shown ? overwrittenBy(patch, before, shown).filter(isOfState) : [];
+  const paths = opened && state && record ? overwrittenSince(opened, patch, record).filter(isOfState) : [];
   const stale = new Set(paths.map((path) => pointerOf(path)));
   const had = digestsOf(leavesOf(patch), ({ path }) => (stale.has(pointerOf(path)) ? before : state));
   return { had, edit: stale.size > 0 ? { repeated: [], isStale: true } : { repeated: [] }, operation: wire };

@@ -7,6 +7,8 @@ import { isIn, type Range } from './pages.js';
 export interface PendingPart {
   /** The number of its write. It is provisional until the write is stored, and then above all stored numbers. */
   number: number;
+  /** When it was made, by the device's own clock. */
+  readonly at: number;
   readonly operation: WireOperation;
 }
 

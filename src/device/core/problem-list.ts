@@ -1,4 +1,4 @@
-import { dismissed } from '../../kv/machine/kv-conflicts.js';
+import { dismissed, isPatch } from '../../kv/machine/kv-conflicts.js';
 import type { WireConflict, WireOperation } from '../protocol/messages.js';
 import { fromWire } from '../protocol/values.js';
 import type { QueuedWrite } from './outbox.js';
@@ -50,6 +50,8 @@ export type ProblemPage = readonly [index: number, id: string];
 export class ProblemList {
   /** Grows with each change. */
   version = 0;
+  /** The number of problems for which `isLostOperation` holds. */
+  lostOperations = 0;
   /** The pages of the last checkpoint. */
   pages: readonly ProblemPage[] = [];
   /** Called with each problem that is added or removed. */
@@ -161,6 +163,7 @@ export class ProblemList {
     else this.#byNumber.delete(problem.number);
     for (const [key] of problem.parts) this.#byKey.set(key, problem, isAdded);
     this.#changed.add(pageOf(placed));
+    if (isLostOperation(problem)) this.lostOperations += isAdded ? 1 : -1;
     this.version += 1;
     for (const listener of this.listeners) listener(problem, isAdded);
   }
@@ -202,6 +205,15 @@ export function problemOf(
     after,
     draft,
   };
+}
+
+/** True for an increment, append, set change or merge that has lost to a put or delete. A day's sales may lose to one count. */
+export function isLostOperation({ rule, parts: [part] }: StoredProblem): boolean {
+  if (rule === undefined || part === undefined) return false;
+  const [, wire] = part;
+  // Each condition or procedure that has failed is a problem of its own.
+  if (wire.kind === 'merge') return rule === 'overwritten' && !isPatch(fromWire(wire));
+  return wire.kind === 'increment' || wire.kind === 'append' || 'member' in wire;
 }
 
 /** True if a write dismisses a conflict. It then has no other part. */

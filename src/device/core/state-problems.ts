@@ -1,7 +1,8 @@
+import { LOST_OPERATIONS_MAX } from '../protocol/limits.js';
 import { type ListedLoss, OUT_OF_ORDER, type StateEnd, type Welcome, type WireConflict } from '../protocol/messages.js';
 import { settledOf } from './meta.js';
 import { contextsIn } from './patch-context.js';
-import { isDismissal, problemOf, type StoredProblem } from './problem-list.js';
+import { isDismissal, isLostOperation, problemOf, type StoredProblem } from './problem-list.js';
 import { correctedDrafts, withoutDrafts } from './refused-drafts.js';
 import type { Store } from './store.js';
 import { REMEMBERED_MAX, writersOf } from './writers.js';
@@ -39,7 +40,14 @@ export function problemChanges(
     added.filter(({ parts }) => !isDismissal(parts)),
   );
   const corrected = correctedDrafts(store, added, ends.at(-1)?.mark.number ?? 0);
-  const ended = new Set([...drafts, ...corrected, ...ends.flatMap(({ retracted = [] }) => retracted)]);
+  const excess = store.problems.lostOperations + problems.filter(isLostOperation).length - LOST_OPERATIONS_MAX;
+  const forgotten = excess > 0 ? [...store.problems.all(), ...problems].filter(isLostOperation).slice(0, excess) : [];
+  const ended = new Set([
+    ...drafts,
+    ...corrected,
+    ...forgotten.map(({ id }) => id),
+    ...ends.flatMap(({ retracted = [] }) => retracted),
+  ]);
   const revised = ends
     .flatMap(({ revised = [] }) => revised)
     .flatMap(([id, fields]) => {

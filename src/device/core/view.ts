@@ -34,11 +34,13 @@ export class View {
   #written: ReadonlySet<string> | null = null;
   /** The servers' time of day. */
   readonly now: number;
+  readonly #offset: number;
 
   constructor(store: Store, procedures: Procedures, now: number, offset: number) {
     this.#store = store;
     this.#procedures = procedures;
     this.now = now + offset;
+    this.#offset = offset;
   }
 
   get pages(): Pages {
@@ -117,12 +119,13 @@ export class View {
   }
 
   /** Applies the pending operations with numbers below `before`. */
-  #show(key: string, stored: Entry | undefined, before = Number.POSITIVE_INFINITY, depth = 0): Shown | undefined {
-    const entry = stored !== undefined && (stored[3] ?? Number.POSITIVE_INFINITY) > this.now ? stored : undefined;
+  #show(key: string, entry: Entry | undefined, before = Number.POSITIVE_INFINITY, depth = 0): Shown | undefined {
+    const isAlive = (expiresAt: number | null): boolean => expiresAt === null || expiresAt > this.now;
     const { pendingOn } = this.#store.outbox;
     const writes = pendingOn.writesOn(key);
     if (writes === undefined) {
-      return entry && { key, value: fromData(entry[1]), isPending: false, expiresAt: entry[3] ?? null };
+      const expiresAt = entry?.[3] ?? null;
+      return entry && isAlive(expiresAt) ? { key, value: fromData(entry[1]), isPending: false, expiresAt } : undefined;
     }
     const { parts } = writes;
     const end = countUpTo(parts, before - 1);
@@ -133,7 +136,7 @@ export class View {
     const preview = kept !== null && kept.count <= end ? kept : this.#begun(parts, end, entry);
     if (isKept) writes.previews[slot] = preview;
     for (; preview.count < end; preview.count++) this.#apply(preview, parts[preview.count] as PendingPart, depth);
-    const value = preview.folding.value()?.slice();
+    const value = isAlive(preview.folding.expires) ? preview.folding.value()?.slice() : undefined;
     return value && { key, value, isPending: true, expiresAt: preview.folding.expires };
   }
 
@@ -160,9 +163,12 @@ export class View {
   }
 
   /** A merge is left out if the device lacks its procedure, or a key that it reads. */
-  #apply(preview: Preview, { number, operation: wire }: PendingPart, depth: number): void {
+  #apply(preview: Preview, { number, at, operation: wire }: PendingPart, depth: number): void {
     const operation: KvOperation = fromWire(wire);
-    if (operation.kind !== 'merge') return void preview.folding.apply(operation, this.now);
+    const made = at + this.#offset;
+    if ('ttlMs' in operation)
+      return void preview.folding.apply({ ...operation, expires: made + (operation.ttlMs ?? 0) }, made);
+    if (operation.kind !== 'merge') return void preview.folding.apply(operation, made);
     const { procedure, reads = [] } = operation;
     if (this.#procedures.find(procedure) === undefined) return;
     if (reads.some((key) => depth >= READS_DEPTH_MAX || !this.isLoaded(key))) return;
@@ -173,7 +179,7 @@ export class View {
     });
     const { form } = wire as WirePatch;
     const value = form ? fittedPatch(operation.value, form, preview.folding.value()) : operation.value;
-    preview.folding.apply({ ...operation, value, exact: true }, this.now, readings);
+    preview.folding.apply({ ...operation, value, exact: true }, made, readings);
   }
 }
 

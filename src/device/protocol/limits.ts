@@ -17,6 +17,8 @@ export const PREFIXES_MAX = 256;
 export const WROTE_MAX = 256;
 /** A device rejects writes while it has this many problems. */
 export const PROBLEMS_MAX = 10_000;
+/** The increments, appends, set changes and merges that have lost do not count. Beyond this many, the oldest are forgotten. */
+export const LOST_OPERATIONS_MAX = 100_000;
 /** The most origins of the device's state that a write names. */
 export const SEEN_MAX = 16;
 /** The most key ranges in a comparison. */

@@ -18,5 +18,6 @@ export interface Arrival extends Pick<PushedWrite, 'had' | 'edits'> {
   readonly uploadingSince: number;
   /** The put with which the same push overwrites a key afterwards. */
   readonly finalPutOn: (key: string) => KvOperation | undefined;
+  readonly mayRead: (key: string) => boolean;
   readonly unseenOn: (key: string) => UnseenFields;
 }

@@ -16,10 +16,12 @@ type Use = 'logged' | 'applied' | 'validated' | 'listed';
 const USES = {
   /** The writer means it, and it undoes no write that was made later. */
   written: ['logged', 'applied', 'validated'],
-  /** A write that was made later has set it to another value, or has set a field that it changes together with. */
+  /** A write that was made later has set it to another value, or has set a field that it changes together with. Or its record or object has been removed. */
   outdated: ['logged', 'listed'],
   /** A put in the same push sets it again. That put may lose as a whole, and its draft must not stand in its place. */
   draft: ['logged'],
+  /** Its record or object has been removed, and nothing of it is missing. */
+  moot: ['logged'],
   /** A whole form only repeats it, and it still has that value. */
   unchanged: ['validated'],
   /** A whole form only repeats it, and another writer has changed it. */
@@ -39,6 +41,10 @@ interface Circumstances {
   readonly made: number;
   /** The JSON Pointers of the objects that the writer changes as a whole. */
   readonly whole: readonly string[];
+  /** The JSON Pointers of the objects that the writer had, and names only in part. */
+  readonly partial: readonly string[];
+  /** True if the record on which the write was made has been deleted, even if the key has another now. */
+  readonly hasEnded: boolean;
   /** True if the write is a form, so that it has all fields of the objects that it brings back. */
   readonly isForm: boolean;
   fateOf(it: Written): FieldFate;
@@ -56,7 +62,7 @@ export function fieldsByUse(written: readonly Written[], facts: Circumstances): 
   return (use) => fields.flatMap((field) => (usesOf(field).includes(use) ? field.it : []));
 }
 
-function outcomeOf(it: Written, { current, made, fateOf, isDraft }: Circumstances): Outcome {
+function outcomeOf(it: Written, { current, made, partial, hasEnded, fateOf, isDraft }: Circumstances): Outcome {
   const { changedAt } = fateOf(it);
   const isInEffect = current !== null && hasField(current, it.field);
   if (it.isRepeat) {
@@ -64,6 +70,8 @@ function outcomeOf(it: Written, { current, made, fateOf, isDraft }: Circumstance
     const isStillDue = current !== null && changedAt === 0 && digestAt(current, it.field) === it.had;
     if (isInEffect || !isStillDue) return isInEffect ? 'unchanged' : 'superseded';
   }
+  const isOrphan = pathsAbove(it.field.path).some((path) => isGone(path, current) && partial.includes(pointerOf(path)));
+  if ((hasEnded || isOrphan) && !isDraft(it)) return isInEffect ? 'moot' : 'outdated';
   if (isInEffect) return 'written';
   if (isDraft(it)) return 'draft';
   return changedAt > made ? 'outdated' : 'written';
@@ -74,7 +82,10 @@ function outcomeOf(it: Written, { current, made, fateOf, isDraft }: Circumstance
  * which changes as a whole, or which a form would bring back.
  */
 function unitOf({ field: { path } }: Written, { current, whole, isForm }: Circumstances): string | undefined {
-  const isGone = (path: readonly string[]): boolean => typeof valueAt(current ?? undefined, { path }) !== 'object';
-  const unit = pathsAbove(path).find((it) => (isForm && isGone(it)) || whole.includes(pointerOf(it)));
+  const unit = pathsAbove(path).find((it) => (isForm && isGone(it, current)) || whole.includes(pointerOf(it)));
   return unit && pointerOf(unit);
+}
+
+function isGone(path: readonly string[], current: Fields | null): boolean {
+  return typeof valueAt(current ?? undefined, { path }) !== 'object';
 }

@@ -53,10 +53,11 @@ export class ListedLosses {
       this.#due.delete(key);
       const losses = this.#known.get(key) as Map<string, Known>;
       const open = new Map(state.losses.on(key).map((listed) => [nameStamp(listed.lost.stamp), listed]));
+      const isResolved = state.losses.resolvedOn(key);
       for (const [stamp, known] of losses) {
         const listed = open.get(stamp);
         const full = listed && isWritten && isFollowed(key) ? state.losses.inFull(listed) : undefined;
-        if (listed === undefined ? state.losses.isResolved(key, stamp, time - known.since) : full?.isMoot === true) {
+        if (listed === undefined ? isResolved(stamp, time - known.since) : full?.isMoot === true) {
           retracted.push(`${stamp} ${key}`);
           losses.delete(stamp);
           this.#count -= 1;

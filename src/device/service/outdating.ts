@@ -1,52 +1,57 @@
 import { bytesOf, isBytes, sameBytes, textOf } from '../../base/byte-codec.js';
-import { type Field, type Fields, hasField, leavesOf, pointerOf, valueAt } from '../../base/fields.js';
+import { type Fields, hasField, leavesOf, pointerOf, valueAt } from '../../base/fields.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
-import type { Write } from '../../kv/core/model/write.js';
 import { objectIn, patchBetween, patchWith, withFieldsOf } from '../../kv/machine/json-fields.js';
-import { type Form, fittedPatch, namesAll } from '../../kv/machine/json-forms.js';
+import { type Form, fittedPatch } from '../../kv/machine/json-forms.js';
 import { jsonIn } from '../../kv/machine/json-text.js';
 import { checkOperation, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
 import { dismissed, PATCH_EXISTING } from '../../kv/machine/kv-conflicts.js';
 import { digestAt, documentFor, editOf, NO_PARENT } from '../../kv/machine/kv-edits.js';
+import { fitOfForm } from '../../kv/machine/kv-fitting.js';
 import { outdated } from '../../kv/machine/kv-outdated.js';
 import type { PartEdit } from '../protocol/messages.js';
 import type { Arrival } from './arrival.js';
 import { fieldsByUse } from './field-outcomes.js';
-import { type Entries, entriesOfForm, entriesOfOverruled, entriesOfPatch, entriesOfPut } from './repeat-records.js';
+import { entriesOfForm, entriesOfOverruled, entriesOfPatch, entriesOfPut } from './repeat-records.js';
+import { inItsPlace, laterThan } from './replaying.js';
 import { documentOf, type FieldFate, type Written } from './unseen-fields.js';
+import type { Verdict } from './verdict.js';
 
 /*
- * A patch writes every field that it names, unless that would undo a write that was made later (field-outcomes.ts). Only a
- * whole form, which names every field that its device showed, applies just its differences. No operation revives a value
- * that has expired since it was made. The accepting server decides this once, from the writes that it has.
+ * A patch writes every field that it names, unless that would undo a write that was made later or make a fragment
+ * (field-outcomes.ts). Any other operation loses to a put or delete that was made later, and none revives a value that has
+ * expired since it was made. The accepting server decides this once, from the writes that it has.
  */
 
 type Part = BatchPart<KvOperation>;
 type Merge = Extract<KvOperation, { kind: 'merge' }>;
 type Put = Extract<KvOperation, { kind: 'put' }>;
 
-/** What becomes of one part of a write. */
-export interface Verdict extends Part {
-  /** The operation as the validation hook must see it. Some fields of a valid patch may be invalid without the others. */
-  readonly validated: KvOperation;
-  /** The entries to record for the key (repeats.ts). */
-  readonly repeats?: Entries;
-  /** The put or delete whose removal of a field the operation undoes. */
-  readonly revives?: Write<KvOperation> | undefined;
-}
-
 /** Returns the parts of the batch, each with only what is left of its operation. */
 export function verdictsOn(arrival: Arrival): readonly Verdict[] {
   const verdicts = arrival.batch.parts.map(asMade);
   for (const [at, part] of arrival.batch.parts.entries()) {
     const verdict = verdictOn(arrival, part, at);
-    // A replacement may also hold the original, and peers would refuse a write that exceeds a limit.
-    const excess = (): unknown =>
-      checkOperation(verdict.operation) ?? (verdicts.length === 1 ? null : checkParts(verdicts.with(at, verdict)));
-    if (verdict.operation === part.operation || excess() === null) verdicts[at] = verdict;
+    // A replacement may also hold the original or a form, and peers would refuse a write that exceeds a limit.
+    const fits = (it: Verdict): boolean =>
+      it.operation === part.operation ||
+      (checkOperation(it.operation) ?? (verdicts.length === 1 ? null : checkParts(verdicts.with(at, it)))) === null;
+    verdicts[at] =
+      [guarded(verdict, arrival.forms[at], arrival.edits?.[at]?.partial), verdict].find(fits) ?? asMade(part);
   }
   return verdicts;
+}
+
+/** Keeps a patch from making a fragment if an earlier removal has yet to reach this server. */
+function guarded(verdict: Verdict, form: Form | undefined, partial: readonly string[] = []): Verdict {
+  const { operation } = verdict;
+  if (operation.kind !== 'merge' || !kvMachine.isPatch(operation) || operation.value.length === 0) return verdict;
+  const nested = partial.filter((it) => it !== '');
+  const fit = form ? fitOfForm(operation.value, form) : nested.length > 0 && { partial: nested };
+  const procedure = partial.includes('') ? PATCH_EXISTING : operation.procedure;
+  if (!fit && procedure === operation.procedure) return verdict;
+  return { ...verdict, operation: { ...operation, procedure, ...(fit && { fit }) } };
 }
 
 function asMade({ key, operation }: Part): Verdict {
@@ -59,70 +64,98 @@ function verdictOn(arrival: Arrival, part: Part, at: number): Verdict {
   const had = arrival.had?.[at] ?? [];
   const edit = arrival.edits?.[at] ?? null;
   const form = arrival.forms[at];
-  if (operation.kind === 'put' && edit?.paths !== undefined) return verdictOnPut(arrival, key, operation, had, edit);
-  if (kvMachine.isBlind(operation) || dismissed(operation) !== null) return asMade(part);
+  if (kvMachine.isBlind(operation)) {
+    const verdict =
+      operation.kind === 'put' && edit?.paths ? verdictOnPut(arrival, key, operation, had, edit) : asMade(part);
+    if (verdict.operation !== operation) return verdict;
+    return (
+      (operation.kind === 'put' && belowPatches(arrival, key, operation, had, edit)) || inItsPlace(arrival, verdict)
+    );
+  }
+  if (dismissed(operation) !== null) return asMade(part);
 
   const fields = leavesOf(editOf(operation));
-  if (batch.saw.isTimed === true && madeMs !== null && state.unseen.hasExpiredSince(key, madeMs, now)) {
+  const isTimed = batch.saw.isTimed === true && madeMs !== null;
+  if (isTimed && state.unseen.hasExpiredSince(key, { made: madeOn(arrival, key), madeMs }, now)) {
     // It has expired with the value. But a condition or a procedure may have failed, which its writer must learn.
     const mayHaveFailed = operation.kind === 'putIfAbsent' || (operation.kind === 'merge' && fields.length === 0);
     return { ...asMade(part), operation: outdated(operation, { isLoss: mayHaveFailed }) };
   }
-  if (fields.length === 0) return asMade(part);
-  if (arrival.unseenOn(key).madeByOthers.length === 0 && !edit?.repeated.length && !form) return asMade(part);
+  if (isTimed && !kvMachine.isPatch(operation) && state.later.isReplacedSince(batch, key)) {
+    const isLoss = !kvMachine.begin(state.find(key, now)?.value).isMet(operation, 0);
+    return { ...asMade(part), operation: outdated(operation, { isLoss }) };
+  }
+  if (fields.length === 0) return inItsPlace(arrival, asMade(part));
+  const repeated = new Set(edit?.isWholeForm ? edit.repeated : []);
+  if (arrival.unseenOn(key).madeByOthers.length === 0 && repeated.size === 0 && !form) return asMade(part);
 
   const known = had.length === fields.length ? undefined : stateOf(arrival, part);
   const digests = known === undefined ? had : fields.map((field) => digestAt(known, field));
-  const repeated = new Set(repeatedIn(arrival, part, edit, digests));
   const written = fields.map((field, at): Written => ({ field, had: digests[at], isRepeat: repeated.has(at) }));
-  if (form === undefined || operation.kind !== 'merge') return verdictOnEdit(arrival, part, written);
+  if (form === undefined || operation.kind !== 'merge')
+    return verdictOnEdit(arrival, part, written, { partial: edit?.partial });
 
   const fitted = {
     ...operation,
     value: fittedPatch(operation.value, form, arrival.state.find(key, arrival.now)?.value),
   };
-  return verdictOnEdit(arrival, { key, operation: fitted }, writtenBy(fitted, written), form);
+  return verdictOnEdit(arrival, { key, operation: fitted }, writtenBy(fitted, written), { saved: form });
 }
 
-/** The positions of the fields that a whole form only repeats. Any other patch has none. */
-function repeatedIn(arrival: Arrival, part: Part, edit: PartEdit | null, had: readonly number[]): readonly number[] {
-  const { key, operation } = part;
-  if (operation.kind !== 'merge' || edit?.isWholeForm || edit?.repeated.length === 0) return edit?.repeated ?? [];
-
-  // Release 0.7.0 names the repeated fields of any patch, and earlier releases do not say what their device showed.
-  const patch = editOf(operation);
-  const inState = (field: Field, at: number): boolean =>
-    digestAt(patch, field) === had[at] && !arrival.unseenOn(key).of(operation, field, had[at]).isChangedByDevice;
-  const repeated = edit?.repeated ?? leavesOf(patch).flatMap((field, at) => (inState(field, at) ? at : []));
-  const record = (): Fields | undefined => stateOf(arrival, part) ?? documentOn(arrival, part) ?? undefined;
-  return repeated.length > 0 && namesAll(patch, record()) ? repeated : [];
+/** What a patch stands for. */
+interface Origin {
+  /** The form that it saves. */
+  readonly saved?: Form;
+  /** See `PartEdit`. */
+  readonly partial?: readonly string[] | undefined;
+  /** True if it is the edit of a put, which is meant for whichever record there is. */
+  readonly isPut?: boolean;
 }
 
-/** Judges a patch or set change field by field. `saved` is the form that the patch saves. */
-function verdictOnEdit(arrival: Arrival, part: Part, written: readonly Written[], saved?: Form): Verdict {
+/** Judges a patch or set change field by field. */
+function verdictOnEdit(
+  arrival: Arrival,
+  part: Part,
+  written: readonly Written[],
+  { saved, partial = [], isPut = false }: Origin = {},
+): Verdict {
   const { key, operation } = part;
   const unseen = arrival.unseenOn(key);
   const made = madeOn(arrival, key);
+  const saw = arrival.batch.saw.times.get(key) ?? 0;
+  const end = operation.kind === 'merge' && !isPut ? unseen.endAfter(saw) : null;
+  // A patch that names all fields of its record, and was made after that ended, is meant for whichever record there is.
+  const needsRecord = partial.includes('') || (operation.kind === 'merge' && operation.procedure === PATCH_EXISTING);
+  const hasEnded = end !== null && (end > made || (saw > 0 && needsRecord));
   const fates = new Map(written.map((it) => [it, unseen.of(operation, it.field, it.had)]));
   const fateOf = (it: Written): FieldFate => fates.get(it) as FieldFate;
   const final = unseen.lastMadeByOthers > made ? documentOf(operation, arrival.finalPutOn(key)) : undefined;
   const isDraft = ({ field }: Written): boolean => final !== undefined && !hasField(final, field);
   const effectsOf = (applied: readonly Written[]): Pick<Verdict, 'repeats' | 'revives'> => {
     if (operation.kind !== 'merge') return {};
-    const saw = arrival.batch.saw.times.get(key) ?? 0;
     const mayRevive = ({ field, had = NO_PARENT }: Written): boolean =>
       field.value !== 'null' && (saw > 0 || had !== NO_PARENT);
     const [revives] = applied.filter(mayRevive).flatMap((it) => fateOf(it).removal ?? []);
     return { repeats: entriesOfPatch(applied, fateOf), revives };
   };
   // Most writes apply as they are, and the value need not be computed for them.
-  if (!written.some((it) => it.isRepeat || isDraft(it) || fateOf(it).changedAt > made))
+  const isInDoubt = (it: Written): boolean => it.isRepeat || isDraft(it) || fateOf(it).changedAt > made;
+  if (!hasEnded && partial.every((it) => it === '') && !written.some(isInDoubt))
     return { ...asMade(part), ...effectsOf(written) };
 
   const current = documentOn(arrival, part);
   if (current === undefined) return asMade(part);
   const isForm = saved !== undefined || written.some((it) => it.isRepeat);
-  const fieldsThatAre = fieldsByUse(written, { current, made, whole: saved?.whole ?? [], isForm, fateOf, isDraft });
+  const fieldsThatAre = fieldsByUse(written, {
+    current,
+    made,
+    whole: saved?.whole ?? [],
+    partial,
+    hasEnded,
+    isForm,
+    fateOf,
+    isDraft,
+  });
   const logged = fieldsThatAre('logged');
   const applied = fieldsThatAre('applied');
   const form = current === null ? { repeats: entriesOfForm(arrival, operation, written) } : {};
@@ -157,8 +190,9 @@ function writtenBy(patch: Merge, known: readonly Written[]): readonly Written[] 
 }
 
 /**
- * A put replaces the whole value, or is overruled as a whole. But a write that was made during its upload may be a reaction
- * to the device's earlier writes, and would have followed the put on a faster link. The put then applies its edit beside it.
+ * A put replaces the whole value, or is overruled by a later put as a whole. But a write that was made during its upload
+ * may be a reaction to the device's earlier writes, and would have followed the put on a faster link. The put then applies its
+ * edit beside it.
  */
 function verdictOnPut(arrival: Arrival, key: string, put: Put, had: readonly number[], edit: PartEdit): Verdict {
   const { paths = [], repeated } = edit;
@@ -183,23 +217,59 @@ function verdictOnPut(arrival: Arrival, key: string, put: Put, had: readonly num
 
 /** The edit of a put as a patch of the current value; null if no patch can express it. */
 function besideReaction(arrival: Arrival, key: string, put: Put, written: readonly Written[]): Verdict | null {
-  const found = arrival.state.find(key, arrival.now);
-  const current = objectIn(found?.value);
-  const own = objectIn(put.value);
-  if (!found || current === undefined || own === undefined) return null;
-  const document = documentFor(put, found.value, () => found.value);
+  const value = arrival.state.find(key, arrival.now)?.value;
+  if (value === undefined) return null;
+  const document = documentFor(put, value, () => value);
   const edit = written.filter((it) => !it.isRepeat || digestAt(document, it.field) === it.had);
+  return asPatch(arrival, { key, operation: put }, edit, value);
+}
+
+/**
+ * A put that only patches have followed, as the patch that gives the result of all of them. An edit of the put that one of them
+ * has changed is outdated like that of any patch. Null if other writes have followed, or no patch can express it.
+ */
+function belowPatches(
+  arrival: Arrival,
+  key: string,
+  put: Put,
+  had: readonly number[],
+  edit: PartEdit | null,
+): Verdict | null {
+  const later = put.ttlMs === undefined && kvMachine.isRecord(put) ? laterThan(arrival, key) : [];
+  if (later.length === 0 || !later.every(({ operation }) => kvMachine.isPatch(operation))) return null;
+  const result = arrival.state.later.replay(put, 0, later)?.value;
+  // A patch would keep the time to live that the put ends.
+  if (result === undefined || arrival.state.find(key, arrival.now)?.expiresAt !== null) return null;
+
+  const own = documentOf(put, put);
+  const fields = edit?.paths?.map((path) => ({ path, value: valueAt(own, { path }) ?? 'null' })) ?? leavesOf(own);
+  const written = fields.map((field, at): Written => ({ field, had: had[at], isRepeat: false }));
+  return asPatch(arrival, { key, operation: put }, written, result);
+}
+
+/** Judges the patch that turns the current value into `others`, with the put's own values in the fields of its `edit`. */
+function asPatch(
+  arrival: Arrival,
+  { key, operation: put }: Part & { readonly operation: Put },
+  edit: readonly Written[],
+  others: Uint8Array,
+): Verdict | null {
+  const found = arrival.state.find(key, arrival.now)?.value;
+  const [current, own, rest] = [found, put.value, others].map(objectIn);
+  if (current === undefined || own === undefined || rest === undefined) return null;
   const pointers = edit.map(({ field }) => pointerOf(field.path));
-  const json = patchBetween(current, withFieldsOf(current, own, pointers) ?? '{}');
+  const json = patchBetween(current, withFieldsOf(rest, own, pointers) ?? '{}');
   if (json === undefined) return null;
 
   const operation: Merge = { kind: 'merge', procedure: PATCH_EXISTING, value: bytesOf(json), expects: null };
   const fields = writtenBy(operation, edit);
-  const verdict = verdictOnEdit({ ...arrival, finalPutOn: () => undefined }, { key, operation }, fields);
+  const verdict = verdictOnEdit({ ...arrival, finalPutOn: () => undefined }, { key, operation }, fields, {
+    isPut: true,
+  });
   // The hook expects a put from this application.
-  const result = kvMachine.begin(found.value);
+  const result = kvMachine.begin(found);
   result.apply(verdict.operation, 0);
-  return { ...verdict, validated: { kind: 'put', value: result.value() ?? found.value } };
+  return { ...verdict, validated: { kind: 'put', value: result.value() ?? put.value } };
 }
 
 /** The accept time at which the write was made. Without a clock, no other write counts as later. */

@@ -2,8 +2,8 @@ import type { BaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import type { Done } from '../../base/outcome.js';
 import type { Clock, Timers } from '../../base/time.js';
-import type { Answering } from '../../kv/core/messages/calls.js';
-import type { BatchPart, BatchRequest } from '../../kv/core/messages/messages.js';
+import type { Answering, Submission } from '../../kv/core/messages/calls.js';
+import type { BatchPart } from '../../kv/core/messages/messages.js';
 import type { Feeds } from '../../kv/feed/feeds.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 
@@ -24,8 +24,8 @@ export type Authorize<G extends Grant> = (user: string, token: string | undefine
 /** The part of a replica's driver that serves devices. */
 export interface DeviceHost extends Pick<Answering<KvOperation, Uint8Array>, 'writeState' | 'conflicts'> {
   readonly feeds: Feeds;
-  /** Stamps a batch, or returns why not. It is durable after `feeds.settle`. */
-  accept(request: BatchRequest<KvOperation>): BaristaError | null;
+  /** Stamps a write or batch, or returns why not. It is durable after `feeds.settle`. See `Replica.accept`. */
+  accept(request: Submission<KvOperation>, isJoined?: boolean): BaristaError | null;
 }
 
 export interface DeviceServiceOptions<G extends Grant> {

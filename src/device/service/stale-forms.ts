@@ -30,10 +30,7 @@ function shownUpTo(
   const saw = batch.saw.times.get(key) ?? 0;
   const all = state.unseen.of({ ...batch, saw: { ...batch.saw, times: new Map() } }, key, null);
   const received = new UnseenFields();
-  received.add(
-    { ...all, changes: all.changes.filter(({ write }) => write && write.acceptTime <= saw) },
-    () => undefined,
-  );
+  received.add({ ...all, changes: all.changes.filter(({ write }) => write && write.acceptTime <= saw) });
 
   const times = leavesOf(editOf(operation)).flatMap((field, at) => {
     const { holder, digest } = received.of(operation, field, had[at]);

@@ -3,7 +3,6 @@ import { appendTo } from '../../base/list-map.js';
 import { knows } from '../../kv/core/keys/causality.js';
 import type { Write } from '../../kv/core/model/write.js';
 import type { UnseenChange, UnseenCursor, UnseenPage } from '../../kv/core/reads/unseen-changes.js';
-import { namesAll } from '../../kv/machine/json-forms.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { PATCH_EXISTING } from '../../kv/machine/kv-conflicts.js';
 import { digestAt, documentFor, editOf, NO_FIELD, NO_PARENT } from '../../kv/machine/kv-edits.js';
@@ -88,6 +87,10 @@ export class UnseenFields {
   lastMadeByOthers = 0;
   /** The last put, delete or total of another client. */
   lastWhole: Change | null = null;
+  /** The last record that another client has ended: the accept time that follows it, and when that was done. */
+  #end = { after: 0, made: 0 };
+  /** The accept time that follows the device's last write which may have begun a record. */
+  #begun = 0;
   readonly #changes: Change[] = [];
   /** By pointer, the positions of the changes that set exactly that field. Puts and deletes are on the empty pointer. */
   readonly #setting = new Map<string, number[]>();
@@ -95,12 +98,12 @@ export class UnseenFields {
   readonly #reaching = new Map<string, number[]>();
   readonly #fates = new Map<string, FieldFate>();
 
-  /** `record` returns the fields of the key's value. */
-  add({ changes, cursor }: UnseenPage<KvOperation>, record: () => Fields | undefined): void {
+  add({ changes, cursor }: UnseenPage<KvOperation>): void {
     this.cursor = cursor;
     for (const unseen of changes) {
-      const change = { isMeant: !unseen.isOwn && (unseen.followsGap || isMeant(unseen.operation, record)), ...unseen };
+      const change = { isMeant: !unseen.isOwn && (unseen.followsGap || isMeant(unseen.operation)), ...unseen };
       const position = this.#changes.push(change) - 1;
+      this.#noteLife(change);
       if (change.isOwn) this.acceptedOwn.push(change.write?.acceptTime ?? 0);
       else {
         this.madeByOthers.push(change.made);
@@ -113,6 +116,19 @@ export class UnseenFields {
       for (const path of paths) appendTo(this.#setting, pointerOf(path), position);
       for (const it of new Set(paths.flatMap(pathsAbove).map(pointerOf))) appendTo(this.#reaching, it, position);
     }
+  }
+
+  #noteLife({ operation, write, isOwn, made }: Change): void {
+    if (write === null) return;
+    const { acceptTime, bornAt = 0 } = write;
+    if (isOwn && !(operation.kind === 'merge' && operation.procedure === PATCH_EXISTING)) this.#begun = acceptTime + 1;
+    else if (operation.kind === 'delete') this.#end = { after: acceptTime + 1, made };
+    else if (bornAt > this.#end.after) this.#end = { after: bornAt, made: bornAt - 1 };
+  }
+
+  /** When the record was deleted that the device had at the accept time `saw`, or has begun since; null if it was not. */
+  endAfter(saw: number): number | null {
+    return this.#end.after > Math.max(saw, this.#begun) ? this.#end.made : null;
   }
 
   /** The fate of a field of this put, patch or set change. */
@@ -141,11 +157,7 @@ export function documentOf(edit: KvOperation, blind: KvOperation | undefined): F
   return blind !== undefined && 'value' in blind ? documentFor(edit, blind, () => blind.value) : undefined;
 }
 
-/**
- * Whoever locks a gate that is still locked means it. But a put, or a patch that could create the whole record, may be a form
- * that only repeats most fields.
- */
-function isMeant(operation: KvOperation, record: () => Fields | undefined): boolean {
-  if (operation.kind !== 'merge') return !('value' in operation);
-  return operation.procedure === PATCH_EXISTING || !namesAll(editOf(operation), record());
+/** Whoever locks a gate that is still locked means it. But a put may be a form that only repeats most fields. */
+function isMeant(operation: KvOperation): boolean {
+  return operation.kind === 'merge' || !('value' in operation);
 }

@@ -1,5 +1,5 @@
 import { bytesOf, textOf } from '../../base/byte-codec.js';
-import { type Fields, hasField, leavesOf, pointerOf, valueAt } from '../../base/fields.js';
+import { type Field, type Fields, hasField, leavesOf, pointerOf, valueAt } from '../../base/fields.js';
 import { joinedPatch, type Member, membersIn, objectIn, objectOf } from './json-fields.js';
 import { isObjectText } from './json-text.js';
 import { differencesOf } from './kv-edits.js';
@@ -79,21 +79,24 @@ export function isNested(patch: string): boolean {
   return patch.includes('{', 1);
 }
 
-/** True if a patch names every field of a record, as a form does that merges all its fields. */
-export function namesAll(patch: Fields | undefined, record: Fields | undefined): boolean {
-  if (typeof patch === 'string' || typeof record !== 'object') return patch !== undefined;
-  return [...record].every(([name, member]) => namesAll(patch?.get(name), member));
+/** The value that a form has opened with. */
+export interface Opened {
+  readonly json: string;
+  /** The JSON with which a form would open on a record, with the defaults of its schema; undefined if the record is invalid. */
+  reopened(record: Uint8Array): string | undefined;
 }
 
 /** The paths of a patch's fields that have changed since its form opened, to another value than the patch gives them. */
-export function overwrittenBy(
-  patch: Fields | undefined,
-  opened: Fields | undefined,
-  current: Fields | undefined,
-): readonly Path[] {
-  const hasChanged = (path: Path): boolean =>
-    differencesOf(valueAt(opened, { path }), valueAt(current, { path })).length > 0;
-  return leavesOf(patch).flatMap((field) => (!hasField(current, field) && hasChanged(field.path) ? [field.path] : []));
+export function overwrittenSince(opened: Opened, patch: Fields | undefined, record: Uint8Array): readonly Path[] {
+  const before = fieldsOfText(opened.json);
+  const changedIn = (current: Fields | undefined, fields: readonly Field[]): readonly Field[] =>
+    fields.filter(
+      (it) => !hasField(current, it) && differencesOf(valueAt(before, it), valueAt(current, it)).length > 0,
+    );
+  const changed = changedIn(fieldsIn(record), leavesOf(patch));
+  // A default that the schema has filled in is in the form, but not in the record. Nobody has removed it.
+  const reopened = changed.length === 0 ? undefined : opened.reopened(record);
+  return (reopened === undefined ? changed : changedIn(fieldsOfText(reopened), changed)).map(({ path }) => path);
 }
 
 export function fieldsOfText(json: string): Fields | undefined {

@@ -82,6 +82,17 @@ export function withElement(array: string, element: string): string {
   return `[${elements},${indent}${element}${inside.slice(elements.length)}]`;
 }
 
+/** Inserts an element before the last `count` elements of an array, or before all if it has fewer. */
+export function withElementBefore(array: string, element: string, count: number): string {
+  const starts: number[] = [];
+  for (let at = afterSpace(array, 1); at < array.length - 1;) {
+    starts.push(at);
+    at = afterSpace(array, afterSpace(array, endOfValue(array, at)) + 1);
+  }
+  const at = starts[Math.max(starts.length - count, 0)];
+  return at === undefined ? withElement(array, element) : `${array.slice(0, at)}${element},${array.slice(at)}`;
+}
+
 export function isTooDeep(json: string): boolean {
   // A text of at most DEPTH_MAX characters cannot be too deep.
   return json.length > DEPTH_MAX && depthOf(json) > DEPTH_MAX;

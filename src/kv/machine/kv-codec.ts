@@ -2,6 +2,7 @@ import { bytesOf, digitsOf, isBytes, type Slab, textOf } from '../../base/byte-c
 import { checkReads } from '../../base/checks.js';
 import { DEFAULT_LIMITS, TIME_MAX, TTL_MS_MAX } from '../../base/limits.js';
 import { exactUnder, nameOfExact } from './exact-procedures.js';
+import { packed, unpacked } from './kv-fitting.js';
 import { integerOf } from './kv-folding.js';
 import type { KvOperation } from './kv-operation.js';
 import { isProcedureName } from './procedures.js';
@@ -58,7 +59,7 @@ export function bodyOf(operation: KvOperation): Uint8Array {
     case 'setRemove':
       return bytesOf(operation.member);
     case 'merge':
-      return bodyOfMerge(operation);
+      return bodyOfMerge(packed(operation));
     case 'total':
       return operation.expires === undefined ? operation.value : expiringBody(operation.expires, null, operation.value);
     case 'put':
@@ -93,7 +94,7 @@ function decode(stored: number, body: Uint8Array): KvOperation {
     case KINDS.total:
       return { kind: 'total', value: body };
     case KINDS.merge:
-      return mergeFrom(body, 0);
+      return unpacked(mergeFrom(body, 0));
     case KINDS.readingMerge:
       return readingMergeFrom(body);
     case KINDS.expiringPut:

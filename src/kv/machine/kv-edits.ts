@@ -1,8 +1,7 @@
 import type { Field, Fields } from '../../base/fields.js';
 import { hashText } from '../../base/hash.js';
 import { isPatch } from './kv-conflicts.js';
-import { fieldsIn, fieldsOf } from './kv-fields.js';
-import { membersOf } from './kv-folding.js';
+import { fieldsIn, fieldsOf, membersOf } from './kv-fields.js';
 import type { KvOperation } from './kv-operation.js';
 
 /* An edit is a patch or a set change. A set counts as a document with one field for each member, so both have the same rules. */

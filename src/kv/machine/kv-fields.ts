@@ -1,6 +1,6 @@
 import { textOf } from '../../base/byte-codec.js';
 import type { Fields } from '../../base/fields.js';
-import { isTooDeep, jsonIn, valuesOf } from './json-text.js';
+import { isTooDeep, jsonIn, parseJson, valuesOf } from './json-text.js';
 import { isPatch } from './kv-conflicts.js';
 import type { KvOperation } from './kv-operation.js';
 
@@ -29,4 +29,13 @@ export function fieldsIn(value: Uint8Array): Fields | undefined {
 function parsed(json: string): Fields {
   if (json.startsWith('{')) return new Map(Array.from(valuesOf(json), ([name, member]) => [name, parsed(member)]));
   return !json.startsWith('"') && LONG_NUMBER.test(json) ? json : JSON.stringify(JSON.parse(json));
+}
+
+/** The members of a JSON array of strings, in any order and spacing; null if the value is not one. */
+export function membersOf(value: Uint8Array): Set<string> | null {
+  const text = textOf(value);
+  if (text === null) return null;
+  const array = parseJson(text);
+  if (!Array.isArray(array) || !array.every((member): member is string => typeof member === 'string')) return null;
+  return new Set(array);
 }

@@ -1,10 +1,11 @@
-import { bytesOf, digitsOf, isBytes, sameBytes, textOf, utf8Length } from '../../base/byte-codec.js';
+import { bytesOf, digitsOf, isBytes, sameBytes, utf8Length } from '../../base/byte-codec.js';
 import { compareKeys } from '../../base/ids.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { Folding, Reading } from '../../base/state-machine.js';
 import { isSatisfied } from './built-in-procedures.js';
-import { parseJson } from './json-text.js';
 import { isPatch } from './kv-conflicts.js';
+import { membersOf } from './kv-fields.js';
+import { ADD_TO_LIST, fitted, inserted } from './kv-fitting.js';
 import type { KvOperation } from './kv-operation.js';
 import type { Merge } from './merge.js';
 
@@ -118,7 +119,7 @@ export class KvFolding implements Folding<KvOperation, Uint8Array> {
     if (current === undefined) return false;
     if (!isPatch(operation))
       return isSatisfied(procedure, { value, expected: isBytes(expects) ? expects : undefined, current });
-    const merge = this.#procedures.find(procedure, exact === true);
+    const merge = this.#procedures.find(procedure, exact === true || operation.fit !== undefined);
     const patched = merge?.({ value, expected: undefined, current });
     return patched !== undefined && sameBytes(patched, current);
   }
@@ -199,20 +200,27 @@ export class KvFolding implements Folding<KvOperation, Uint8Array> {
   }
 
   #merge(
-    { value, expects, procedure, exact }: Extract<KvOperation, { kind: 'merge' }>,
+    { value, expects, procedure, exact, fit }: Extract<KvOperation, { kind: 'merge' }>,
     readings: readonly Reading<Uint8Array>[],
   ): boolean {
     const current = this.value();
     const expected = isBytes(expects) ? expects : undefined;
     if (expects !== null && sameBytes(current, expected)) return this.#become({ kind: 'bytes', value });
-    const merge = this.#procedures.find(procedure, exact === true);
+    const merge = this.#procedures.find(procedure, exact === true || fit !== undefined);
     if (merge === undefined) return this.#become({ kind: 'unknown', lacks: procedure });
     // This replica cannot compute a key that the merge reads. The procedure would take that key for absent, and its
     // result could differ from that on a replica that can.
     const lacks = readings.find((reading) => reading.lacks !== null)?.lacks ?? null;
     if (lacks !== null) return this.#become({ kind: 'unknown', lacks });
     const call = { value, expected, current };
-    const merged = merge(readings.length === 0 ? call : { ...call, reads: readings.map((reading) => reading.value) });
+    let merged: Uint8Array | undefined;
+    if (fit === undefined)
+      merged = merge(readings.length === 0 ? call : { ...call, reads: readings.map((it) => it.value) });
+    else if (procedure === ADD_TO_LIST) merged = inserted(value, fit.before ?? 0, current);
+    else {
+      const patch = fitted(value, fit, current);
+      merged = patch && merge({ ...call, value: patch });
+    }
     if (merged === undefined || merged.length > valueBytesMax || sameBytes(merged, current)) return false;
     return this.#become({ kind: 'bytes', value: merged });
   }
@@ -244,15 +252,6 @@ export function integerOf(value: Uint8Array): number | null {
   }
   if (!Number.isSafeInteger(number)) return null;
   return start === 1 ? -number : number;
-}
-
-/** The members of a JSON array of strings, in any order and spacing; null if the value is not one. */
-export function membersOf(value: Uint8Array): Set<string> | null {
-  const text = textOf(value);
-  if (text === null) return null;
-  const array = parseJson(text);
-  if (!Array.isArray(array) || !array.every((member): member is string => typeof member === 'string')) return null;
-  return new Set(array);
 }
 
 /** The size of the member in the JSON array, in bytes. */

@@ -1,4 +1,4 @@
-/** A time to live, which begins when the operation is accepted. */
+/** A time to live, which begins when the operation is made. */
 export interface Lasting {
   /** An integer from 1 to TTL_MS_MAX; absent if the value never expires. */
   readonly ttlMs?: number;
@@ -6,6 +6,18 @@ export interface Lasting {
    * The time of day at which the value expires. The replica that accepts the operation sets it, and it never changes.
    */
   readonly expires?: number;
+}
+
+/** How a merge adapts to the value that it finds at its position in the order (kv-fitting.ts). */
+export interface Fit {
+  /** For a saved form: the edited value, of which only the objects that the patch changes are needed. */
+  readonly edited?: string;
+  /** The JSON Pointers of the objects that change as a whole. */
+  readonly whole?: readonly string[];
+  /** The JSON Pointers of the objects that a patch names only in part. It has no effect if it would create one. */
+  readonly partial?: readonly string[];
+  /** For an element of a list: the number of last elements that were added after it was made, and must follow it. */
+  readonly before?: number;
 }
 
 export type KvOperation =
@@ -39,6 +51,10 @@ export type KvOperation =
        * unknown to that release, so it never computes a different result.
        */
       readonly exact?: true;
+      /** The accepting replica drops it while a member could not read it. */
+      readonly fit?: Fit;
+      /** The digest of the value that the client has read. The reply reports any other, and the log does not keep it. */
+      readonly read?: number;
     }
   /** Sets a snapshot value, which replaces compacted operations. No client sends it. */
   | { readonly kind: 'total'; readonly value: Uint8Array; readonly expires?: number };

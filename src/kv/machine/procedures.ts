@@ -1,5 +1,6 @@
 import { BUILT_IN_PROCEDURES } from './built-in-procedures.js';
 import { exactUnder } from './exact-procedures.js';
+import { FITTED } from './kv-fitting.js';
 import type { Merge } from './merge.js';
 
 /** `name@version`: a name of 1 to 64 lower-case letters, digits and hyphens, and a version from 1 to 999,999,999. */
@@ -21,7 +22,7 @@ export class Procedures {
   add(name: string, merge: Merge): boolean {
     // On disk and between replicas, a name such as `highest@9` denotes an exact built-in procedure. A program's merge
     // under that name would be decoded as the built-in one.
-    if (this.#known.has(name) || exactUnder(name) !== undefined) return false;
+    if (this.#known.has(name) || name === FITTED || exactUnder(name) !== undefined) return false;
     this.#known.set(name, merge);
     return true;
   }

@@ -2,7 +2,8 @@ import { textOf } from '../../base/byte-codec.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { isNumberText } from './decimal.js';
 import { isArrayText, isObjectText, jsonIn } from './json-text.js';
-import { integerOf, memberBytes, membersOf } from './kv-folding.js';
+import { membersOf } from './kv-fields.js';
+import { integerOf, memberBytes } from './kv-folding.js';
 import type { KvOperation } from './kv-operation.js';
 
 const { valueBytesMax } = DEFAULT_LIMITS;

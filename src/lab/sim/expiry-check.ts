@@ -135,7 +135,9 @@ export class ExpiryCheck {
     // An operation on a dropped value takes the date of its expiry.
     const isRaised = write.date !== undefined && write.date <= this.droppedUpTo;
     const most = isRaised ? Number.POSITIVE_INFINITY : clocks.errorMsMax;
-    this.#judge(`${id} gave a write a date`, dateOf(write), [-clocks.errorMsMax, most]);
+    // An overruled write has the date at which its device made it.
+    const least = write.overruled === true ? Number.NEGATIVE_INFINITY : -clocks.errorMsMax;
+    this.#judge(`${id} gave a write a date`, dateOf(write), [least, most]);
     if (!('ttlMs' in operation) || operation.ttlMs === undefined || operation.expires === undefined) return;
     const start = operation.expires - operation.ttlMs * HYBRID_TICKS_PER_MS;
     this.#judge(`${id} began a time to live at a time`, start, clocks.startMs);

@@ -1,3 +1,5 @@
+import { CLOCK_ERROR_MS } from '../../base/limits.js';
+
 /*
  * What one process can know of the time, by the true errors of the clocks that it has read. It is a second, naive
  * statement of docs/internals/protocol/clocks.md. It yields bounds, and never asks the replica what it believes.
@@ -74,7 +76,7 @@ export class KnownClocks {
     const relayed = this.#readings.map((it) => (it.medianMs === null ? 0 : it.medianMs + it.blurMs));
     const agreed = Math.max(medianMs ?? 0, ...relayed);
     if (this.isAgreed) return agreed;
-    if (this.#errorMs !== null) return Math.max(agreed, Math.abs(this.#errorMs));
+    if (this.#errorMs !== null) return Math.max(agreed, Math.abs(this.#errorMs), this.#slowerPeerMs);
     return this.#votes(this.#sure).length === 0 ? Number.POSITIVE_INFINITY : Math.max(agreed, this.#worstMs);
   }
 
@@ -94,6 +96,14 @@ export class KnownClocks {
 
   get #sure(): readonly Reading[] {
     return this.#readings.filter(({ isSure }) => isSure);
+  }
+
+  /** Without a majority, it may yield to a clock that is slower than its own. This is the most by which one is wrong. */
+  get #slowerPeerMs(): number {
+    const slower = this.#readings.filter(
+      ({ errorMs, blurMs }) => errorMs !== null && errorMs - blurMs < (this.#errorMs ?? 0) - CLOCK_ERROR_MS + MARGIN_MS,
+    );
+    return Math.max(0, ...slower.map(({ errorMs, blurMs }) => Math.abs(errorMs ?? 0) + blurMs));
   }
 
   get #worstMs(): number {

@@ -4,6 +4,7 @@ import type {
   BatchCheck,
   BatchPart,
   BatchRequest,
+  FoundBefore,
   ReadReply,
   ReadRequest,
   WriteReply,
@@ -160,9 +161,25 @@ const acceptedReply: Codec<Accepted> = {
   write: (writer, reply) => acceptStamp.write(writer, reply.stamp),
 };
 
+const foundBefore = structOf<FoundBefore>('FoundBefore')
+  .required(1, 'key', key, (found) => found.key)
+  .required(2, 'value', value, (found) => found.value)
+  .build((key, value) => ({ key, value }));
+
+const acceptedOverReply = structOf<Accepted>('AcceptedOverReply')
+  .required(1, 'stamp', acceptStamp, (reply) => reply.stamp)
+  .required(2, 'found', list(foundBefore), (reply) => reply.found ?? [])
+  .build((stamp, found) => ({ kind: 'accepted', stamp, found }));
+
 export const writeReply: Codec<WriteReply> = unionOf<WriteReply>('WriteReply')
-  .arm(1, 'accepted', acceptedReply, (reply) => reply.kind === 'accepted')
+  .arm(
+    1,
+    'accepted',
+    acceptedReply,
+    (reply): reply is Accepted => reply.kind === 'accepted' && reply.found === undefined,
+  )
   .arm(2, 'missing', missingReply, (reply) => reply.kind === 'missing')
+  .arm(3, 'acceptedOver', acceptedOverReply, (reply) => reply.kind === 'accepted')
   .build();
 
 export const getRequest: Codec<ReadRequest> = structOf<ReadRequest>('GetRequest')

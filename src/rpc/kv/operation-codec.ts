@@ -1,5 +1,6 @@
-import { isBytes } from '../../base/byte-codec.js';
+import { bytesOf, isBytes, textOf } from '../../base/byte-codec.js';
 import { checkOperation, type KvOperation } from '../../kv/machine/kv.js';
+import { fitIn } from '../../kv/machine/kv-fitting.js';
 import { FieldError } from '../../net/field-error.js';
 import { bool, type Codec, list, structOf, unionOf } from '../codec.js';
 import { integer, key, member, procedureName, time, value } from '../schema.js';
@@ -40,12 +41,24 @@ const mergeOperation = structOf<Of<'merge'>>('MergeOperation')
   .optional(3, 'expected', value, ({ expects }) => (isBytes(expects) ? expects : null))
   .optional(4, 'expectsAbsent', bool, ({ expects }) => (expects === 'absent' ? true : null))
   .optional(5, 'reads', list(key), ({ reads }) => reads ?? null)
-  .build((procedure, value, expected, expectsAbsent, reads) => {
+  .optional(6, 'fit', value, ({ fit }) => (fit === undefined ? null : bytesOf(JSON.stringify(fit))))
+  .optional(7, 'digestRead', integer, ({ read }) => read ?? null)
+  .build((procedure, value, expected, expectsAbsent, reads, json, read) => {
+    const fit = json === null ? null : fitIn(textOf(json) ?? '');
+    if (fit === undefined) throw new FieldError('ERR_INVALID_VALUE', 'the fit of the merge is invalid');
     if (expectsAbsent === true && expected !== null) {
       throw new FieldError('ERR_INVALID_VALUE', 'a merge cannot expect both a value and an absent key');
     }
     const expects = expectsAbsent === true ? 'absent' : expected;
-    return { kind: 'merge', procedure, value, expects, ...(reads === null ? {} : { reads }) };
+    return {
+      kind: 'merge',
+      procedure,
+      value,
+      expects,
+      ...(reads && { reads }),
+      ...(fit && { fit }),
+      ...(read !== null && { read }),
+    };
   });
 
 const totalOperation = structOf<Of<'total'>>('TotalOperation')

@@ -14,6 +14,7 @@ import {
   type AcceptStamp,
   boundOf,
   type Draft,
+  distanceTo,
   hasMetadata,
   setBound,
   type Write,
@@ -28,7 +29,9 @@ const HAS_AFTER = 1;
 const HAS_OVER = 2;
 const VALUE_DROPPED = 4;
 const HAS_OVER_TOO = 8;
-const FLAGS_MAX = HAS_AFTER + HAS_OVER + VALUE_DROPPED + HAS_OVER_TOO;
+const IS_PLACED = 16;
+const IS_BORN = 32;
+const FLAGS_MAX = 2 * IS_BORN - 1;
 
 /** An operation that changes nothing, whatever the value. */
 const NOTHING: KvOperation = { kind: 'setRemove', member: '\u0000' };
@@ -204,11 +207,14 @@ class Packer {
   readonly #origins = new Map<Origin, number>();
 
   write(write: Write<unknown>): void {
-    const { acceptTime, over, overToo, valueDropped } = write;
+    const { acceptTime, over, overToo, valueDropped, placedAt, bornAt } = write;
     const bound = boundOf(write);
     const hasOver = (over === undefined ? 0 : HAS_OVER) + (overToo === undefined ? 0 : HAS_OVER_TOO);
-    this.bytes.number((bound === undefined ? 0 : HAS_AFTER) + hasOver + (valueDropped ? VALUE_DROPPED : 0));
+    const times = (placedAt === undefined ? 0 : IS_PLACED) + (bornAt === undefined ? 0 : IS_BORN);
+    this.bytes.number((bound === undefined ? 0 : HAS_AFTER) + times + hasOver + (valueDropped ? VALUE_DROPPED : 0));
     if (bound !== undefined) this.bytes.number(acceptTime - bound);
+    if (placedAt !== undefined) this.bytes.number(distanceTo(write, placedAt));
+    if (bornAt !== undefined) this.bytes.number(distanceTo(write, bornAt));
     if (over !== undefined) this.#over(acceptTime, over);
     if (overToo === undefined) return;
     this.bytes.number(overToo.length);
@@ -259,6 +265,8 @@ class Reader {
     const flags = this.number();
     if (flags < 1 || flags > FLAGS_MAX) throw malformed(`invalid causality flags ${flags}`);
     if ((flags & HAS_AFTER) !== 0) setBound(write, client, this.#timeBefore(acceptTime));
+    if ((flags & IS_PLACED) !== 0) write.placedAt = this.#timeBefore(acceptTime);
+    if ((flags & IS_BORN) !== 0) write.bornAt = this.#timeBefore(acceptTime);
     if ((flags & HAS_OVER) !== 0) write.over = this.#over(acceptTime);
     if ((flags & HAS_OVER_TOO) !== 0) write.overToo = this.#overToo(acceptTime);
     if ((flags & VALUE_DROPPED) === 0) return;

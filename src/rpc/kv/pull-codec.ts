@@ -188,6 +188,7 @@ export const standing: Codec<CompactionStatus> = structOf<CompactionStatus>('Sta
   .optional(9, 'relays', list(replicaId), ({ relays }) => relays ?? null)
   .optional(10, 'requiredEdition', count, ({ requiredEdition }) => requiredEdition ?? null)
   .optional(12, 'inMemory', bool, ({ inMemory }) => inMemory ?? null)
+  .optional(20, 'hasDevices', bool, ({ hasDevices }) => hasDevices ?? null)
   .build(
     (
       base,
@@ -201,11 +202,13 @@ export const standing: Codec<CompactionStatus> = structOf<CompactionStatus>('Sta
       relays,
       requiredEdition,
       inMemory,
+      hasDevices,
     ) => {
       const plain =
         relays === null ? { base, admitsAfter, clock, members } : { base, admitsAfter, clock, members, relays };
       const gated = requiredEdition === null ? plain : { requiredEdition, ...plain };
-      const standing = inMemory === true ? { inMemory, ...gated } : gated;
+      const stored = inMemory === true ? { inMemory, ...gated } : gated;
+      const standing = hasDevices === true ? { hasDevices, ...stored } : stored;
       if (!isNew) return standing;
       const flags = { ...(isPartial && { isPartial }), ...(hasUnmet && { hasUnmet }) };
       return { isNew, ...flags, ...(isEstablished && { isEstablished }), ...standing };

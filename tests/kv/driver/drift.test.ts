@@ -61,8 +61,8 @@ describe('a neighbour whose clock is an hour ahead of an explicit drift limit', 
 
   test('delays no other link', () => {
     const third = start('third');
-    for (const peer of [fast, third]) world.link(right, peer);
     world.put(fast, 'ahead');
+    for (const peer of [fast, third]) world.link(right, peer);
     world.sleep(100);
     world.put(third, 'from-third');
     world.sleep(100);

@@ -61,8 +61,8 @@ test('writes that a peer pulls but never accepts are reported differently from w
     ReturnType<World['start']>,
   ];
   till.host.skewMs = 10 * MINUTE;
-  world.link(hub, till);
   world.put(till, 'k');
+  world.link(hub, till);
   world.sleep(30_000);
   expect(world.status(till).notices).toContainEqual(
     expect.stringContaining('replica hub requests them, but has accepted none'),

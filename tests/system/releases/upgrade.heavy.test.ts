@@ -109,6 +109,87 @@ test.each([
   for (const replica of [office, till]) await replica.verify();
 });
 
+test('saves and offline writes work beside an old member, and take their new forms after its upgrade', async () => {
+  const { old, now } = openMixed();
+  const web = await now.portOf('web');
+  const shop = await now.start('shop', `${TERMS} --web ${web}`);
+  let office = await old.start('office', `${TERMS} ${shop.peer}`);
+  const { json } = await now.library('./client');
+  const { openDevice } = await now.library('./device');
+  const options = { name: 'pad', dataDir: now.path('pad'), servers: [`http://127.0.0.1:${web}`], follow: [''] };
+  const pad = now.closing(await openDevice(options));
+  const [atShop, atPad] = [shop.session, pad].map((it) => it.collection('', json()));
+  const report = { title: 'Ramp', items: { a: { text: 'seal', done: false } } };
+  const ticked = { ...report, items: { a: { text: 'seal', done: true } } };
+  const values = {};
+
+  const play = async (round) => {
+    const [stock, tank, bill, form] = ['stock', 'tank', 'bill', 'form'].map((it) => `${round}/${it}`);
+    for (const [key, value] of [
+      [stock, 100],
+      [tank, 900],
+      [bill, { guest: 'Eva', paid: false }],
+      [form, report],
+    ])
+      await (await atShop.put(key, value)).replicated(2, SLOW);
+    await expect.poll(() => atPad.get(form)).toEqual(report);
+    pad.pause();
+    await pad.counters('').increment(stock, -10);
+    await atPad.put(tank, 400);
+    await atPad.merge(bill, { paid: true });
+    await pause(1_500);
+
+    await office.session.put(stock, '90');
+    await office.session.increment(tank, -30);
+    await office.session.delete(bill);
+    await (await office.session.put(bill, '{"guest":"Bo","paid":false}')).replicated(2, SLOW);
+    await atShop.save(form, report, ticked);
+    pad.resume();
+    await pad.synced();
+
+    // An old member prunes the delete without a trace.
+    const paid = round === 'mixed';
+    Object.assign(values, {
+      [stock]: '90',
+      [tank]: '370',
+      [bill]: `{"guest":"Bo","paid":${paid}}`,
+      [form]: JSON.stringify(ticked),
+    });
+    for (const replica of [shop, office]) await replica.shows(values);
+    for (const replica of [shop, office]) await replica.compact();
+    await shop.verify();
+  };
+  await play('mixed');
+  await office.stop();
+  office = await now.start('office', TERMS);
+  await play('upgraded');
+
+  await office.stop('SIGKILL');
+  office = await now.start('office', TERMS);
+  await office.shows(values);
+  await office.verify();
+});
+
+test("a whole form in an old device's outbox writes only its differences, as it would have", async () => {
+  const { old, now } = openMixed();
+  const web = await now.portOf('web');
+  const office = await now.start('office', `--web ${web}`);
+  const options = { name: 'pad', dataDir: now.path('pad'), servers: [`http://127.0.0.1:${web}`], follow: [''] };
+  await office.session.put('job', '{"state":"new","note":""}');
+  const { openDevice, json } = await old.library('./device');
+  const before = old.closing(await openDevice(options));
+  await before.synced();
+  before.pause();
+  await office.session.put('job', '{"state":"done","note":""}');
+  await before.collection('', json()).merge('job', { state: 'new', note: 'tap' });
+  await before.close();
+
+  const pad = now.closing(await (await now.library('./device')).openDevice(options));
+  await pad.synced();
+  await office.shows({ job: '{"state":"done","note":"tap"}' });
+  expect(pad.problems).toEqual([]);
+});
+
 test('a group keeps its keys, nodes and rows, and takes more under a leader of either release', async () => {
   const { old, replicas, upgrade, endpoints } = await cluster('--group shop --sql');
   const run = (line) => old.run(`${line} --at ${endpoints.join()} --timeout 60s`);

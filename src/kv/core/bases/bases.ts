@@ -1,9 +1,11 @@
 import { assert } from '../../../base/outcome.js';
 import type { Anchor, Summary } from '../../../base/summary-codec.js';
+import { firstIn } from '../keys/base-rivals.js';
 import { Effects } from '../keys/effects.js';
 import { KeyFold, startOf } from '../keys/key-history.js';
 import { tombstoneOf } from '../keys/overruling.js';
 import {
+  begunWith,
   commutes,
   isIncluded,
   type Joined,
@@ -46,12 +48,17 @@ import {
 /** A trail is searched for superseded operations whenever its size passes a power of two from this one on. */
 const THINNED_BYTES_MIN = 512;
 
+/** The most settled operations that a trail keeps, so that they can be applied to a put which a device made before them. */
+export const SPARED_MAX = 256;
+
 /** The writes of a base that is to be built. */
 export interface Contents<Op> extends Unfolded<Op> {
   /** Retries of included operations. */
   readonly repeats: readonly AcceptStamp[];
   /** No write up to this accept time is expected any more. */
   readonly settled: number;
+  /** The last operations after this accept time stay even if they are settled. Absent: none does. */
+  readonly sparedAfter?: number | undefined;
 }
 
 /** The base that is replaced, and the operations to apply to it. It saves a replay if none of them is late. */
@@ -69,8 +76,11 @@ export function buildBase<Op, Value>(
   const { machine, limits = CORE_LIMITS } = rules;
   const { writes, repeats } = withoutRepeats(contents, rules);
   // A replay could not repeat the reads of other keys, whose values are compacted too.
-  const isFinal = ({ operation, acceptTime }: Write<Op>): boolean =>
-    machine.reads(operation).length > 0 || (acceptTime <= contents.settled && !machine.isIdempotent(operation));
+  const { settled, sparedAfter = settled } = contents;
+  const isFinal = ({ operation, acceptTime }: Write<Op>, at: number): boolean => {
+    const upTo = at < writes.length - SPARED_MAX ? settled : Math.min(settled, sparedAfter);
+    return machine.reads(operation).length > 0 || (acceptTime <= upTo && !machine.isIdempotent(operation));
+  };
   let { floor } = contents;
   let trail = writes;
   /** The number of operations that move from the trail to the floor next. */
@@ -78,19 +88,27 @@ export function buildBase<Op, Value>(
   /** The result of all operations, which is the same wherever the floor ends. */
   let whole: Write<Op> | null = null;
   let isThinned = false;
+  let isTooLarge = false;
   // A trail that is too large is first thinned, which loses nothing, and then folded from its start until it fits.
   for (;;) {
     floor = applyAll(floor, trail.slice(0, count), rules);
     trail = trail.slice(count);
-    const last = trail.at(-1);
+    const absorbed = floor === contents.floor && !isTooLarge ? contents.absorbed : undefined;
+    const last = trail.at(-1) ?? (absorbed === undefined ? undefined : (floor as Write<Op>));
     if (last === undefined) return floor && withRepeats(floor, floor, repeats, rules);
     whole ??= previous === undefined ? null : extended(previous, repeats, rules);
     whole ??= applyAll(floor, trail, rules, { keepsAbsence: true }) as Write<Op>;
-    const base = withTrail(withRepeats(whole, floor, repeats, rules), { floor, writes: trail }, last.acceptTime, rules);
+    const base = withTrail(
+      withRepeats(whole, floor, repeats, rules),
+      { floor, writes: trail, absorbed },
+      last.acceptTime,
+      rules,
+    );
     const bytes = trailBytesOf(base);
     const room = limits.trailBytesMax + (floor === null ? 0 : machine.sizeOf(floor.operation));
     const hasGrown = bytes >= THINNED_BYTES_MIN && hasPassedPowerOfTwo(trailBytesOf(previous?.base ?? null), bytes);
     count = 0;
+    isTooLarge ||= bytes > room;
     if (!isThinned && (hasGrown || bytes > room)) trail = thinned(floor, trail, rules);
     // Folding a quarter more than necessary leaves room for the next compactions.
     else if (bytes > room) count = Math.ceil(trail.length * (1 - (0.75 * room) / bytes));
@@ -118,17 +136,19 @@ function isDismissal<Op, Value>({ operation }: Write<Op>, { machine }: KeyRules<
   return machine.dismissed(operation) !== null;
 }
 
-/** Omits the operations that the floor includes, and moves retries to `repeats`. */
+/** Omits the operations that the floor includes, and moves retries and overruled operations to `repeats`. */
 function withoutRepeats<Op, Value>(
   { floor, writes, repeats }: Contents<Op>,
   rules: KeyRules<Op, Value>,
 ): Pick<Contents<Op>, 'writes' | 'repeats'> {
   const known = new Map(repeats.map((stamp) => [nameStamp(stamp), stamp]));
   const effects = new Effects(writes, rules);
+  const first = firstIn(floor, rules);
+  if (first !== null) effects.addCompacted(first);
   const kept = writes.filter((write) => {
     if (known.size > 0 && known.has(nameStamp(write))) return false;
     // An operation before the floor still cancels its retry after it.
-    if (effects.takeAmongOwn(write)) return !isIncluded(floor, write, rules) && !isDismissal(write, rules);
+    if (effects.take(write)) return !isIncluded(floor, write, rules) && !isDismissal(write, rules);
     known.set(nameStamp(write), stampOf(write));
     return false;
   });
@@ -239,7 +259,8 @@ function applyAll<Op, Value>(
   if (summary === initial || (folded === null && !keepsAbsence)) return start;
   if (start !== null && !hasChanged) return withCausality(start, { summary });
   const last = fold.last ?? (writes[0] as Write<Op>);
-  return totalOf(last, machine.total(folded?.value, folded?.expires ?? null), summary, part);
+  const total = totalOf(last, machine.total(folded?.value, folded?.expires ?? null), summary, part);
+  return summary.anchor === initial.anchor ? begunWith(start, total) : total;
 }
 
 /**

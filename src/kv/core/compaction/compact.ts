@@ -1,18 +1,19 @@
 import { isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import { assert } from '../../../base/outcome.js';
-import { buildBase, expiredBase, stillDropped } from '../bases/bases.js';
+import { buildBase, expiredBase, SPARED_MAX, stillDropped } from '../bases/bases.js';
+import { hasImpliedPredecessor } from '../keys/causality.js';
 import { Effects, setsValue } from '../keys/effects.js';
 import { positionOf, startAt, startOf } from '../keys/key-history.js';
-import { isOverruled, overruled } from '../keys/overruling.js';
+import { isOverruled, isPutOrDelete, madeOf, overruled } from '../keys/overruling.js';
 import { isIncluded } from '../keys/summary.js';
-import { anyNeedsReplay, needsReplay, replayOf } from '../keys/trail.js';
+import { anyMeetsTrail, anyNeedsReplay, mergeWrites, needsReplay, replayOf, unfold } from '../keys/trail.js';
 import { Collisions, dropCopies } from '../log/device-writes.js';
 import type { WriteLog } from '../log/write-log.js';
 import { countEarlier } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { RunMerge } from '../model/run-merge.js';
 import type { VersionVector } from '../model/version-vector.js';
-import { stampOf, type Write } from '../model/write.js';
+import { hasSameStamp, stampOf, type Write } from '../model/write.js';
 
 /**
  * Opening a long history costs far more than compacting one of its writes. So in a step with this many keys, a few further
@@ -28,6 +29,8 @@ export interface Extent<Op> {
   readonly upTo: number;
   /** Operations up to this accept time need no trail, unless they are idempotent. */
   readonly settled: number;
+  /** See `Contents`. */
+  readonly sparedAfter?: number | undefined;
   /** True if the write must stay in the log, and with it all later ones. */
   readonly waits: (write: Write<Op>) => boolean;
   /** Values that expire after this time of day are not dropped. Absent: `upTo`. */
@@ -44,7 +47,7 @@ export function compactLog<Op, Value>(log: WriteLog<Op, Value>, extent: Extent<O
   const isClaimed = (write: Write<Op>): boolean => log.seen.includes(write);
   const keys = new Set(due.map((write) => write.key));
   const fold = (rules: KeyRules<Op, Value>): void => {
-    for (const key of keys) compactKey(log, key, upTo, rules, compacted, settled);
+    for (const key of keys) compactKey(log, key, upTo, rules, compacted, extent);
   };
   if (log.dependencies === null) fold(log.rules);
   else log.dependencies.fold(due, log.hasBeyond(log.seen) ? isClaimed : null, fold);
@@ -157,7 +160,7 @@ function compactKey<Op, Value>(
   upTo: number,
   rules: KeyRules<Op, Value>,
   compacted: VersionVector,
-  settled: number,
+  { settled, sparedAfter }: Extent<Op>,
 ): void {
   const { machine } = rules;
   const history = affectedBy(log, key, upTo);
@@ -183,8 +186,9 @@ function compactKey<Op, Value>(
   const operations = effective.filter(({ operation }) => !machine.isBlind(operation));
   // An unclaimed write of an unfinished transfer stays in the log, and may precede these. It needs a trail to be replayed in.
   const staying = history.filter((write) => write.acceptTime > upTo || !log.seen.includes(write));
-  const isAwaited = anyNeedsReplay(before, staying, rules) || staying.some(({ acceptTime }) => acceptTime <= upTo);
-  const folded = { blind, operations, retries, settled: isAwaited ? 0 : settled };
+  const needsTrail = sparedAfter === undefined ? anyNeedsReplay : anyMeetsTrail;
+  const isAwaited = needsTrail(before, staying, rules) || staying.some(({ acceptTime }) => acceptTime <= upTo);
+  const folded = { blind, operations, retries, sparedAfter, settled: isAwaited ? 0 : settled };
   const summarized = before && log.withSummary(before, compacted);
   const next = nextBase(summarized, folded, rules);
   const base = next === summarized ? before : next && stillDropped(next, before, folded.settled, rules);
@@ -240,26 +244,58 @@ interface Due<Op> {
   readonly operations: readonly Write<Op>[];
   readonly retries: readonly Write<Op>[];
   readonly settled: number;
+  readonly sparedAfter?: number | undefined;
 }
 
 /** The base that results from applying the due writes to `base`. It is `base` itself if they change nothing. */
 export function nextBase<Op, Value>(
   base: Write<Op> | null,
-  { blind, operations, retries, settled }: Due<Op>,
+  { blind, operations, retries, settled, sparedAfter }: Due<Op>,
   rules: KeyRules<Op, Value>,
 ): Write<Op> | null {
   const { order } = rules;
   const isLate = anyNeedsReplay(base, operations, rules) || needsReplay(base, blind, rules);
-  if (operations.length + retries.length === 0 && !isLate) return startAt(base, blind, rules);
+  const absorbed = sparedAfter === undefined ? undefined : absorbedBy(blind, base, operations, rules);
+  if (operations.length + retries.length === 0 && !isLate && absorbed === undefined) return startAt(base, blind, rules);
   const replay = blind === undefined || isLate ? replayOf(base, operations, rules) : { base, history: operations };
   const floor = startAt(replay.base, blind, rules);
   const repeats = [...(base?.summary?.repeats ?? []), ...retries.map(stampOf)];
   // If the put lost to the floor, the floor does not cover the operations that the put overwrote.
   const isKept = (write: Write<Op>): boolean =>
     blind === undefined || order(write, blind) > 0 || isIncluded(floor, write, rules);
-  const contents = { floor, writes: replay.history.filter(isKept), repeats, settled };
+  const isStart =
+    floor !== null && isPutOrDelete(floor, rules.machine) && (blind === undefined || hasSameStamp(floor, blind));
+  const contents = {
+    floor,
+    writes: replay.history.filter(isKept),
+    repeats,
+    settled,
+    sparedAfter,
+    absorbed: isStart ? absorbed : undefined,
+  };
   const isAppended = blind === undefined && !isLate && base?.valueDropped !== true;
   return buildBase(contents, rules, isAppended ? { base, added: operations } : undefined);
+}
+
+/** The last operations that a device's put includes although they were made after it. Another device's put may need them too. */
+function absorbedBy<Op, Value>(
+  blind: Write<Op> | undefined,
+  base: Write<Op> | null,
+  operations: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+): readonly Write<Op>[] | undefined {
+  const { machine, order } = rules;
+  if (blind === undefined) return unfold(base, rules).absorbed;
+  if (blind.placedAt === undefined || blind.overToo === undefined) return undefined;
+  const { absorbed = [], writes } = unfold(base, rules);
+  const isAbsorbed = (it: Write<Op>): boolean =>
+    madeOf(it) > madeOf(blind) &&
+    order(it, blind) < 0 &&
+    hasImpliedPredecessor(blind, it, order) &&
+    machine.reads(it.operation).length === 0;
+  const all = mergeWrites([...absorbed, ...writes], operations, order).filter(isAbsorbed);
+  // A part of them would give the next put a wrong value.
+  return all.length === 0 || all.length > SPARED_MAX ? undefined : all;
 }
 
 /**

@@ -13,6 +13,7 @@ export class Retention {
   horizon: Horizon;
   /** See `RetentionState`. */
   isUnlinked: boolean;
+  hasDevices: boolean;
   readonly #retainedMs: number;
   /** The arrivals whose retries are awaited, and those that wait for the horizon. */
   readonly #recent: ArrivalInterval[];
@@ -26,6 +27,7 @@ export class Retention {
     this.#retainedMs = retainedMs;
     this.horizon = stored.horizon;
     this.isUnlinked = stored.isUnlinked === true;
+    this.hasDevices = stored.hasDevices === true;
     this.#uptime = stored.uptime;
     this.#recent = copied(stored.recent);
     // An interval that was stored by another clock must not end later than one that begins now.
@@ -41,6 +43,7 @@ export class Retention {
       uptime: this.#uptime,
       recent,
       waiting,
+      ...(this.hasDevices && { hasDevices: true }),
       ...(this.isUnlinked && { isUnlinked: true }),
     };
   }

@@ -49,7 +49,8 @@ export function undismissed<Op, Value>(
 ): Conflict<Op> | null {
   const { key, lost, operation, rule, winner } = conflict;
   const { machine, order } = rules;
-  const isOverruled = winner !== null && order(winner.stamp, lost.stamp) < 0 && machine.isBlind(operation);
+  const isOverruled =
+    winner !== null && order(winner.stamp, lost.stamp) < 0 && machine.outdatedOf(operation) === null && rule !== 'late';
   if (isOverruled || isUnapplied(rule, operation, rules)) return null;
 
   const isCovered = (write: Write<Op>): boolean =>

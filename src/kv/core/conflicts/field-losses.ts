@@ -78,7 +78,7 @@ export function fieldLossesOf<Op, Value>(
 
   const search = { loser, later, lost, rules };
   const competes = (it: Write<Op>): boolean =>
-    machine.isBlind(it.operation) ? !isOverruled(it, machine) : machine.isPatch(it.operation);
+    (machine.isBlind(it.operation) || machine.isPatch(it.operation)) && !isOverruled(it, machine);
   for (const write of later.filter(competes)) {
     for (const field of setAgainBy(write, search)) lost.delete(field);
     if (open.size === 0) continue;

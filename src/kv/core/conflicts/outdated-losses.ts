@@ -1,12 +1,16 @@
 import { deviceOfClient, isDeviceClient } from '../../../base/device-id.js';
 import { leavesOf, pointerOf } from '../../../base/fields.js';
 import type { Outdated } from '../../../base/state-machine.js';
+import { firstIn } from '../keys/base-rivals.js';
 import { madeOf } from '../keys/overruling.js';
 import type { Fate } from '../messages/history.js';
 import type { KeyRules } from '../model/key-rules.js';
+import { listOf } from '../model/sequences.js';
 import type { Write } from '../model/write.js';
 
 /* The conflicts of outdated operations. The accepting server has decided that they lose, but has not recorded to which write. */
+
+const WHOLE = { dropped: [{ path: [], value: 'null' }] };
 
 /** Follows a scan of a key's history from its end, and recognizes drafts. Only the last keystroke of a text is a conflict. */
 export class Drafts<Op, Value> {
@@ -26,8 +30,9 @@ export class Drafts<Op, Value> {
 
   /** True if the device had set each dropped field again before the write was accepted, and so before it knew of the loss. */
   has(write: Write<Op>, { dropped }: Pick<Outdated<Op>, 'dropped'>): boolean {
-    const { editOf, outdatedOf } = this.#rules.machine;
+    const { editOf, outdatedOf, isBlind } = this.#rules.machine;
     for (const later of this.#added.splice(0)) {
+      if (isBlind(later.operation)) this.#edits.set(nameField(later, []), later);
       for (const { path } of leavesOf(editOf(outdatedOf(later.operation)?.original ?? later.operation)))
         this.#edits.set(nameField(later, path), later);
     }
@@ -35,7 +40,7 @@ export class Drafts<Op, Value> {
     const isReplaced = (path: readonly string[]): boolean => {
       const next = this.#edits.get(nameField(write, path));
       if (next !== undefined && next.clientTime > write.clientTime && madeOf(next) < write.acceptTime) return true;
-      return path.length > 1 && isReplaced(path.slice(0, -1));
+      return path.length > 0 && isReplaced(path.slice(0, -1));
     };
     return dropped.length > 0 && dropped.every(({ path }) => isReplaced(path));
   }
@@ -43,7 +48,16 @@ export class Drafts<Op, Value> {
   /** Like `has`, for a patch that has found no record because nobody has written one. */
   hasWithoutRecord(write: Write<Op>, fate: Fate): boolean {
     if (fate.kind !== 'no-effect' || fate.rule !== 'inapplicable' || fate.by !== null) return false;
-    return this.has(write, { dropped: leavesOf(this.#rules.machine.editOf(write.operation)) });
+    return this.hasWhole(write);
+  }
+
+  /** Like `has`, for a write that has lost as a whole. A put of its device may stand for a placed one. */
+  hasWhole(write: Write<Op>): boolean {
+    const { editOf, outdatedOf } = this.#rules.machine;
+    const dropped = leavesOf(editOf(outdatedOf(write.operation)?.original ?? write.operation));
+    return (
+      this.has(write, { dropped }) || (dropped.length > 0 && write.placedAt !== undefined && this.has(write, WHOLE))
+    );
   }
 }
 
@@ -56,21 +70,26 @@ function nameField<Op>({ client }: Write<Op>, path: readonly string[]): string {
  * last write that may have changed it. A write on an expired value or a forgotten delete has no winner.
  */
 export function winnersOverOutdated<Op, Value>(
-  writes: readonly Write<Op>[],
-  { machine }: KeyRules<Op, Value>,
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
 ): ReadonlyMap<Write<Op>, Write<Op> | undefined> {
+  const { machine } = rules;
+  const first = firstIn(base, rules);
   const winners = new Map<Write<Op>, Write<Op> | undefined>();
   /** By field, the last-made write on it or below it. Puts and deletes are on the empty path. */
   const latest = new Map<string, Write<Op>>();
   let latestOfAll: Write<Op> | undefined;
   const laterOf = (a: Write<Op> | undefined, b: Write<Op>): Write<Op> => (a && madeOf(a) > madeOf(b) ? a : b);
 
-  for (const write of writes) {
+  for (const write of [...listOf(base), ...history]) {
     const { operation } = write;
     const outdated = machine.outdatedOf(operation);
     if (outdated !== null) {
       const pointers = outdated.dropped.flatMap(({ path }) => pointersTo(path));
-      const candidates = [...[...pointers, ''].map((it) => latest.get(it)), latestOfAll];
+      // All sales that lose to one stock-take must name that, and not the total that has included it meanwhile.
+      const start = pointers.length === 0 && latest.get('') === base ? (first ?? undefined) : undefined;
+      const candidates = [start, ...[...pointers, ''].map((it) => latest.get(it)), latestOfAll];
       const winner = candidates.find((it) => it !== undefined && madeOf(it) > madeOf(write));
       winners.set(write, winner);
     }

@@ -1,3 +1,4 @@
+import { isDeviceClient } from '../../../base/device-id.js';
 import {
   hasImpliedPredecessor,
   hasRecordedPredecessor,
@@ -122,7 +123,8 @@ export function retractedBy<Op, Value>(
     const { lost } = conflict;
     for (let next = writes.at(-1); next !== undefined && order(next, lost.stamp) > 0; next = writes.at(-1)) {
       writes.pop();
-      if (machine.isPatch(next.operation)) later.addPatch(next);
+      if (recordsOverruling(next, machine)) later.addSuccessor(next);
+      else if (machine.isPatch(next.operation)) later.addPatch(next);
       later.addFolding(next);
       drafts.add(next);
       if (!machine.isBlind(next.operation)) continue;
@@ -150,6 +152,8 @@ function isRetracted<Op, Value>(
   const write = { ...lost.stamp, client: lost.client, clientTime, key, operation };
   const outdated = machine.outdatedOf(operation);
   if (outdated?.isLoss === true && !drafts.has(write, outdated)) return false;
+  const isOverruled = rule === 'overwritten' && order(winner.stamp, write) < 0 && isDeviceClient(lost.client);
+  if (isOverruled && outdated === null && !machine.isBlind(operation)) return drafts.hasWhole(write);
   // A draft has lost nothing on arrival. But like any patch, it can lose its other fields to later writes.
   if (outdated?.isLoss === true && order(winner.stamp, write) < 0) {
     const after = writesAfter(writesIn(entry, rules), write, order);

@@ -11,7 +11,7 @@ import { patchKnows } from './patch-knowledge.js';
  * Finds the patches of devices that may have revived a record or field, each with the delete or put that lacks it. A server
  * that has the removal lists the patch when it arrives (`late-operations.ts`), so this is for a server that lacked it. The
  * log does not say whether the device had a field, so one that it adds is listed too. The first patch of a record or field
- * stands for the later ones.
+ * stands for the later ones. A session's patch is listed only if it revives a record.
  */
 export function revivalsIn<Op, Value>(
   base: Write<Op> | null,
@@ -24,15 +24,19 @@ export function revivalsIn<Op, Value>(
   let start = base !== null && isPutOrDelete(base, machine) ? base : null;
   /** The fields that patches have set since `start`. */
   const set = new Set<string>();
+  let last = base;
   for (const [at, write] of history.entries()) {
-    if (fates[at]?.kind === 'no-effect' || overruled.has(at)) continue;
+    if (fates[at]?.kind === 'no-effect' || overruled.has(at) || machine.dismissed(write.operation) !== null) continue;
+    const followsDelete = last !== null && machine.isDelete(last.operation);
+    last = write;
     if (machine.isBlind(write.operation)) {
       start = write;
       set.clear();
     }
     if (start === null || start.origin === write.origin || start.valueDropped === true) continue;
     // A patch without predecessors was made on an absent key, which it is meant to create.
-    const isEdit = isDeviceClient(write.client) && machine.isPatch(write.operation) && predecessorsOf(write).length > 0;
+    const mayRevive = isDeviceClient(write.client) || followsDelete;
+    const isEdit = mayRevive && machine.isPatch(write.operation) && predecessorsOf(write).length > 0;
     if (!isEdit || patchKnows(write, start, rules)) continue;
 
     const document = machine.fieldsOf(start.operation);

@@ -57,6 +57,8 @@ export function restamped<Op>(write: Write<Op>, moved: (stamp: AcceptStamp) => A
     const fallback = isDeviceClient(write.client) ? acceptTime : 1;
     setBound(causality, write.client, bound < acceptTime ? bound : fallback);
   }
+  if (write.placedAt !== undefined) causality.placedAt = Math.min(write.placedAt, acceptTime);
+  if (write.bornAt !== undefined) causality.bornAt = Math.min(write.bornAt, acceptTime);
   const over = write.over && moved(write.over);
   if (over !== undefined && precedes(over)) causality.over = over;
   const overToo = (write.overToo ?? []).map(moved).filter(precedes);

@@ -4,7 +4,7 @@ import type { History } from '../model/history.js';
 import { isWithinRetries, type KeyRules } from '../model/key-rules.js';
 import { withdrawalsIn, yieldsToCopy } from '../model/resubmitted.js';
 import type { Write } from '../model/write.js';
-import { isOverrulable, isOverruled, madeOf, overrules } from './overruling.js';
+import { isOverrulable, isOverruled, isPlacedOperation, madeOf, overrules, Rivals } from './overruling.js';
 
 /* Which writes of a key take effect. A retry may give one operation several stamps, and it counts at the lowest. */
 
@@ -39,21 +39,25 @@ export class Effects<Op, Value> {
   readonly #isWithdrawn: ((write: Write<Op>) => boolean) | null;
   /** By client, its writes so far that others may yield to, and the highest of their client times. */
   readonly #clients = new Map<ClientId, { highest: number; readonly effective: Write<Op>[] }>();
-  /** Of the puts and deletes so far that take effect, the one that was made last. */
-  #newest: Write<Op> | null = null;
+  readonly #rivals: Rivals<Op>;
 
   /** `history` contains all writes that may affect the result, in order. */
   constructor(history: readonly Write<Op>[], rules: KeyRules<Op, Value>) {
     this.#rules = rules;
+    this.#rivals = new Rivals(rules.machine);
     this.#isWithdrawn = withdrawalsIn(history, rules.retryWindow);
   }
 
   /** True if the write takes effect. The caller asks for each write in order, from the first. */
   take(write: Write<Op>): boolean {
     if (!this.takeAmongOwn(write) || this.overrules(write)) return false;
-    const isNewest = this.#newest === null || madeOf(write) >= madeOf(this.#newest);
-    if (isNewest && this.#rules.machine.isBlind(write.operation)) this.#newest = write;
+    this.#rivals.add(write);
     return true;
+  }
+
+  /** Notes a compacted put or delete, which overrules like one of the history. */
+  addCompacted(write: Write<Op>): void {
+    this.#rivals.add(write);
   }
 
   /** True if the write is overruled, by one of the earlier writes passed to `take` or by its own record. */
@@ -65,7 +69,7 @@ export class Effects<Op, Value> {
 
   /** The earlier write passed to `take` that overrules the write; null if there is none. */
   overrulerOf(write: Write<Op>): Write<Op> | null {
-    return this.#newest !== null && overrules(this.#newest, write) ? this.#newest : null;
+    return this.#rivals.overrulerOf(write);
   }
 
   /** Like `take`, but considers only the writes of the same client. */
@@ -137,7 +141,8 @@ export function mayBeOverruledAfter<Op, Value>(
   const made = madeOf(write);
   for (let at = count - 1; at >= 0 && (history.at(at) as Write<Op>).acceptTime > made; at--) {
     const earlier = history.at(at) as Write<Op>;
-    if (overrules(earlier, write) && machine.isBlind(earlier.operation)) return true;
+    if (overrules(earlier, write) && (machine.isBlind(earlier.operation) || isPlacedOperation(write, machine)))
+      return true;
   }
   return false;
 }

@@ -1,5 +1,6 @@
 import { isDeviceClient } from '../../../base/device-id.js';
 import type { ClientId } from '../../../base/ids.js';
+import { appendTo } from '../../../base/list-map.js';
 import { countEarlier, type History } from '../model/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { withdrawsCopies } from '../model/resubmitted.js';
@@ -8,6 +9,7 @@ import { type AcceptStamp, hasSameStamp, isMoved, stampOf, type Write } from '..
 import { Authors } from './authors.js';
 import { ClientTable } from './client-table.js';
 import { writeAt } from './key-history.js';
+import { memberOf } from './overruling.js';
 import { hasLargeValue } from './pruning.js';
 import { RepeatWriters } from './repeat-writers.js';
 import { Spans } from './spans.js';
@@ -46,6 +48,9 @@ export class HistoryIndex<Op, Value> {
   readonly #listed = new Map<ClientId, Map<number, readonly AcceptStamp[]>>();
   #listedWrites = 0;
   #authors: Authors | null = null;
+  /** The stamps of the changes of each set member, and under null those of puts and deletes. Built on first use. */
+  #rivals: Map<string | null, AcceptStamp[]> | null = null;
+  #rivalCount = 0;
   /**
    * The writes with predecessors other than the write before them, and those that may replace earlier ones of their
    * clients.
@@ -68,14 +73,16 @@ export class HistoryIndex<Op, Value> {
 
   get bytes(): number {
     const lists =
-      LISTED_BYTES * (this.#listed.size + this.#listedWrites) + this.#overwriting.bytes + this.#replacing.bytes;
+      LISTED_BYTES * (this.#listed.size + this.#listedWrites + this.#rivalCount) +
+      this.#overwriting.bytes +
+      this.#replacing.bytes;
     const writers = this.clients.bytes + this.#repeatWriters.bytes + (this.#authors?.bytes ?? 0);
     return INDEX_BYTES + writers + ORIGIN_BYTES * this.latest.size + lists;
   }
 
   /** True if most spans are of writes that were pruned since, so that a new index would be much smaller. */
   get isBloated(): boolean {
-    return this.#overwriting.size + this.#replacing.size > 4 * this.#history().length + BUILD_WRITES;
+    return this.#overwriting.size + this.#replacing.size + this.#rivalCount > 4 * this.#history().length + BUILD_WRITES;
   }
 
   inserted(write: Write<Op>, position: number): void {
@@ -126,6 +133,34 @@ export class HistoryIndex<Op, Value> {
     return authors;
   }
 
+  /** The writes that may overrule a placed operation, in order. */
+  rivalsOf(write: Write<Op>): readonly Write<Op>[] {
+    const { machine, order } = this.#rules;
+    const [member] = memberOf(write, machine) ?? [];
+    const placedAt = write.placedAt ?? 0;
+    if (member === undefined && this.lastBlind <= placedAt) return [];
+
+    const history = this.#history();
+    if (this.#rivals === null) {
+      this.#rivals = new Map();
+      for (let from = 0; from < history.length; from += BUILD_WRITES)
+        for (const it of history.slice(from, from + BUILD_WRITES)) this.#noteRival(it);
+    }
+    return [...(this.#rivals.get(null) ?? []), ...((member && this.#rivals.get(member)) || [])]
+      .filter((stamp) => stamp.acceptTime > placedAt && order(stamp, write) < 0)
+      .sort(order)
+      .flatMap((stamp) => writeAt(history, stamp, order) ?? []);
+  }
+
+  #noteRival(write: Write<Op>): void {
+    if (this.#rivals === null) return;
+    const { machine } = this.#rules;
+    const name = machine.isBlind(write.operation) ? null : memberOf(write, machine)?.[0];
+    if (name === undefined) return;
+    appendTo(this.#rivals, name, stampOf(write));
+    this.#rivalCount += 1;
+  }
+
   /** See `RepeatWriters.positions`. Null also if the other clients' writes can affect pruning. */
   positionsOfWriters(from: number): readonly number[] | null {
     if (this.lastOperation > 0 || this.hasDevices || this.hasFarCopies) return null;
@@ -168,6 +203,7 @@ export class HistoryIndex<Op, Value> {
     this.latest.raise(origin, acceptTime);
     this.#count(write, 1);
     this.#authors?.add(write);
+    this.#noteRival(write);
     this.hasTtl ||= machine.hasTtl(operation);
     if (machine.dismissed(operation) !== null) this.lastDismissal = Math.max(this.lastDismissal, acceptTime);
     const times = this.#listed.size === 0 ? undefined : this.#listed.get(client);
@@ -176,7 +212,9 @@ export class HistoryIndex<Op, Value> {
     this.hasDevices ||= isDeviceClient(client);
     if (isBlind) this.#repeatWriters.added(write, own);
     // A patch may take the fields of any earlier one, and any earlier write may overrule that of a device.
-    if (isBlind ? isDeviceClient(client) : machine.isPatch(operation)) this.#overwriting.add(0, acceptTime);
+    const isPatch = machine.isPatch(machine.outdatedOf(operation)?.original ?? operation);
+    if (isBlind ? isDeviceClient(client) : isPatch) this.#overwriting.add(0, acceptTime);
+    else if (write.placedAt !== undefined) this.#overwriting.add(write.placedAt, acceptTime);
     else this.#notePredecessors(write, previous);
     if (isBlind && own.last > keepsOwnWritesUpTo) this.#replacing.add(keepsOwnWritesUpTo + 1, acceptTime);
   }

@@ -6,8 +6,10 @@ import type { KeyRules } from '../model/key-rules.js';
 import { isVoid, withdrawerOf } from '../model/resubmitted.js';
 import { listOf } from '../model/sequences.js';
 import { dateOf, hasSameStamp, stampOf, type Write } from '../model/write.js';
+import { overrulerIn } from './base-rivals.js';
 import { Effects, yieldsTo } from './effects.js';
 import { positionOf, readingsOf } from './key-history.js';
+import { dateMadeOf, isPlacedOperation } from './overruling.js';
 import { anchored, isIncluded, join, latestOf, summaryOf } from './summary.js';
 import { needsReplay, replayOf, unfold } from './trail.js';
 
@@ -189,8 +191,9 @@ class OutcomeReplay<Op, Value> {
     this.#overruled.add(this.#outcomes.length);
     // A write that records its loss no longer says when it was made. The last put may be one that its device had, and
     // as the winner that would make each of its drafts a conflict. So the winner is the last change by anyone else.
-    const lastChange = write.overruled === true ? this.#lastChangeByOthers(write) : undefined;
-    const winner = lastChange ?? effects.overrulerOf(write) ?? this.#last;
+    const winner = isPlacedOperation(write, this.#rules.machine)
+      ? (effects.overrulerOf(write) ?? overrulerIn(this.#base, write, this.#rules) ?? this.#last)
+      : ((write.overruled && this.#lastChangeByOthers(write)) ?? effects.overrulerOf(write) ?? this.#last);
     return winner === null ? INAPPLICABLE : { kind: 'overwritten', by: nameOf(winner) };
   }
 
@@ -275,7 +278,8 @@ function whyYielded<Op, Value>(
 }
 
 export function nameOf(write: Write<unknown>): WriteName {
-  const { client, date } = write;
+  const { client } = write;
   const stamp = stampOf(write);
-  return date === undefined || date === stamp.acceptTime ? { stamp, client } : { stamp, client, date };
+  const date = Math.max(Math.floor(dateMadeOf(write)), 1);
+  return date === stamp.acceptTime ? { stamp, client } : { stamp, client, date };
 }

@@ -1,12 +1,22 @@
-import { isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
+import { deviceOfClient, isDeviceClient, MARK_KEYS } from '../../../base/device-id.js';
 import type { StateMachine } from '../../../base/state-machine.js';
 import type { History } from '../model/history.js';
-import { boundOf, hasSameStamp, plainOf, type Write, withBound, withCausality } from '../model/write.js';
+import {
+  boundOf,
+  hasSameStamp,
+  MADE_MIN,
+  plainOf,
+  type Write,
+  withBound,
+  withCausality,
+  withDate,
+} from '../model/write.js';
 import { AHEAD_RATE } from '../time/clock.js';
 
 /*
  * A device's write may be accepted long after it was made, and carries that time in `madeAt`. Its put or delete is
  * overruled by an earlier-stamped write of another client that was made later: it takes no effect, and is a conflict.
+ * So is any other operation that has a `placedAt`, by a put or delete, or by the opposite change of its set member.
  *
  * While both are in the log, the order decides that. If the winner is not a put or delete, or leaves the log first, the
  * loser records the result itself.
@@ -14,6 +24,7 @@ import { AHEAD_RATE } from '../time/clock.js';
 
 type Machine<Op> = Pick<StateMachine<Op, unknown>, 'isBlind'>;
 type BaseMachine<Op> = Pick<StateMachine<Op, unknown>, 'isBlind' | 'isTotal'>;
+type MemberMachine<Op> = Pick<StateMachine<Op, unknown>, 'isBlind' | 'isPatch' | 'slotsOf'>;
 
 /** The accept time at which a write was made. */
 export function madeOf<Op>(write: Write<Op>): number {
@@ -30,6 +41,8 @@ export function tombstoneOf<Op>(base: Write<Op>): Write<Op> {
 /** The time of day at which a write was made. */
 export function dateMadeOf<Op>(write: Write<Op>): number {
   const { date, acceptTime } = write;
+  // An overruled write has recorded it in its date. A server that knew no time has given a write the least one.
+  if (madeOf(write) <= MADE_MIN) return date ?? acceptTime;
   return date === undefined ? madeOf(write) : date - (acceptTime - madeOf(write)) / AHEAD_RATE;
 }
 
@@ -50,6 +63,7 @@ export function placedByDate<Op>(
     for (let at = history.length - 1; at >= -1; at--) {
       const other = at < 0 ? base : (history.at(at) as Write<Op>);
       if (other === null || other.acceptTime <= from) break;
+      if (madeOf(other) <= MADE_MIN) continue;
       if (dateMadeOf(other) <= date) least = Math.max(least, madeOf(other));
       else most = Math.min(most, madeOf(other) - 1);
     }
@@ -57,9 +71,67 @@ export function placedByDate<Op>(
   return Math.max(least, most);
 }
 
-/** True for a put or delete of a device, except on its mark, which no other client writes. */
-export function isOverrulable<Op>({ client, key, operation }: Write<Op>, machine: Machine<Op>): boolean {
-  return isDeviceClient(client) && machine.isBlind(operation) && !key.startsWith(MARK_KEYS);
+/** True for a device's put, delete or placed operation, except on its mark, which no other client writes. */
+export function isOverrulable<Op>({ client, key, operation, placedAt }: Write<Op>, machine: Machine<Op>): boolean {
+  return isDeviceClient(client) && (placedAt !== undefined || machine.isBlind(operation)) && !key.startsWith(MARK_KEYS);
+}
+
+/** True for an overrulable write that reads its key. */
+export function isPlacedOperation<Op>(write: Write<Op>, machine: Machine<Op>): boolean {
+  return write.placedAt !== undefined && !machine.isBlind(write.operation);
+}
+
+/** The member that a set change names, and whether it adds it; undefined for any other operation. */
+export function memberOf<Op>(
+  { operation }: Write<Op>,
+  machine: MemberMachine<Op>,
+): readonly [string, boolean] | undefined {
+  return machine.isPatch(operation) ? undefined : machine.slotsOf(operation)?.[0];
+}
+
+/** Finds the write that overrules another, among the earlier writes that take effect. */
+export class Rivals<Op> {
+  readonly #machine: MemberMachine<Op>;
+  /** The put or delete that was made last. */
+  #newest: Write<Op> | null = null;
+  /** The same for the changes of each member. Most keys have no placed set change, so these are indexed on demand. */
+  #newestOn: Map<string, Write<Op>> | null = null;
+  readonly #unindexed: Write<Op>[] = [];
+
+  constructor(machine: MemberMachine<Op>) {
+    this.#machine = machine;
+  }
+
+  add(write: Write<Op>): void {
+    if (this.#machine.isBlind(write.operation)) this.#newest = laterMade(this.#newest, write);
+    else this.#unindexed.push(write);
+  }
+
+  overrulerOf(write: Write<Op>): Write<Op> | null {
+    const newest = this.#newest;
+    if (!isPlacedOperation(write, this.#machine)) return newest !== null && overrules(newest, write) ? newest : null;
+
+    // Two servers may estimate differently when a device made its writes, so none of them overrules its operation.
+    const wins = (it: Write<Op>): boolean =>
+      overrules(it, write) && deviceOfClient(it.client) !== deviceOfClient(write.client);
+    if (newest !== null && wins(newest)) return newest;
+    const [member, isAdded] = memberOf(write, this.#machine) ?? [];
+    const rival = member === undefined ? undefined : this.#newestChangeOf(member);
+    return rival !== undefined && wins(rival) && memberOf(rival, this.#machine)?.[1] !== isAdded ? rival : null;
+  }
+
+  #newestChangeOf(member: string): Write<Op> | undefined {
+    this.#newestOn ??= new Map();
+    for (const write of this.#unindexed.splice(0)) {
+      const [name] = memberOf(write, this.#machine) ?? [];
+      if (name !== undefined) this.#newestOn.set(name, laterMade(this.#newestOn.get(name) ?? null, write));
+    }
+    return this.#newestOn.get(member);
+  }
+}
+
+function laterMade<Op>(earlier: Write<Op> | null, write: Write<Op>): Write<Op> {
+  return earlier !== null && madeOf(earlier) > madeOf(write) ? earlier : write;
 }
 
 /** True if the write records that it is overruled. */
@@ -72,21 +144,13 @@ export function isOverruled<Op>(write: Write<Op>, machine: Machine<Op>): boolean
  * overrules it.
  */
 export function overruled<Op>(write: Write<Op>): Write<Op> {
-  return withCausality(write, { overruled: true });
+  const made = Math.max(Math.floor(dateMadeOf(write)), 1);
+  return withCausality(made === write.acceptTime ? write : withDate(write, made), { overruled: true });
 }
 
-/** True if `earlier` overrules a put or delete of a device that follows it. */
+/** True if `earlier` was made after a write of a device that follows it. */
 export function overrules<Op>(earlier: Write<Op>, write: Write<Op>): boolean {
-  return earlier.client !== write.client && madeOf(earlier) > madeOf(write);
-}
-
-/** True if a base overrules the write. As in the log, only a put or delete does, or the replicas would differ. */
-export function isOverruledByBase<Op>(base: Write<Op>, write: Write<Op>, machine: BaseMachine<Op>): boolean {
-  if (!isOverrulable(write, machine) || isOverruled(write, machine) || !isPutOrDelete(base, machine)) return false;
-  // A stored tombstone may lack the time at which a device made its put. The stamp is later, and would overrule too
-  // much.
-  if (isDeviceClient(base.client) && boundOf(base) === undefined) return false;
-  return base.acceptTime < write.acceptTime && overrules(base, write);
+  return earlier.client !== write.client && madeOf(earlier) > (write.placedAt ?? madeOf(write));
 }
 
 /**

@@ -227,7 +227,10 @@ export function join<Op, Value>(a: Write<Op>, b: Write<Op>, rules: Rules<Op, Val
     // and a replay of it would undo this merge.
     const { trail: _, ...folded } = start.summary;
     const summary = { ...folded, anchor, shares: [...own, ...further], repeats, ...fields };
-    return totalOf(last.base, rules.machine.total(value, start.expires), summary, a.part ?? b.part);
+    return begunWith(
+      later.base,
+      totalOf(last.base, rules.machine.total(value, start.expires), summary, a.part ?? b.part),
+    );
   };
   // Start from the later put or delete if possible, else from the value before it. So no increment is lost.
   for (const [start, other] of bothWays) {
@@ -255,6 +258,13 @@ export function totalOf<Op>(last: Write<Op>, operation: Op, summary: Summary, pa
   if (last.date !== undefined) total.date = last.date;
   if (part !== undefined) total.part = part;
   return total;
+}
+
+/** Returns a total with what `start` records of the put or delete that its value began with. */
+export function begunWith<Op>(start: Write<Op> | null, total: Write<Op>): Write<Op> {
+  const { placedAt, bornAt } = start ?? {};
+  if (placedAt === undefined && bornAt === undefined) return total;
+  return withCausality(total, { ...(placedAt && { placedAt }), ...(bornAt && { bornAt }) });
 }
 
 interface Side<Op, Value> {

@@ -23,6 +23,8 @@ export interface Unfolded<Op> {
   readonly floor: Write<Op> | null;
   /** Operations that read their key, in stamp order. */
   readonly writes: readonly Write<Op>[];
+  /** If the floor is a device's put, the operations that precede it but were made after it. No replay applies them. */
+  readonly absorbed?: readonly Write<Op>[] | undefined;
 }
 
 type Rules<Op, Value> = Pick<KeyRules<Op, Value>, 'machine' | 'order' | 'retryWindow'>;
@@ -45,7 +47,10 @@ export function trailOf<Op, Value>(base: Write<Op> | null, rules: Rules<Op, Valu
     const writes = decodeWrites(trail.bytes, rules.machine.bytes, referenceOf(base, rules));
     const floor = writes[0] !== undefined && rules.machine.isBlind(writes[0].operation) ? writes.shift() : null;
     // A stored floor may have kept an outdated trail of its own. Refusing that would stop every sync with its replica.
-    decoded = { floor: floor ? withoutTrail(floor) : null, writes };
+    const isPut = floor && isDeviceClient(floor.client) && !rules.machine.isTotal(floor.operation);
+    const count = isPut ? writes.findLastIndex((it) => rules.order(it, floor) < 0) + 1 : 0;
+    const absorbed = count > 0 && { absorbed: writes.splice(0, count) };
+    decoded = { floor: floor ? withoutTrail(floor) : null, writes, ...absorbed };
     DECODED.set(trail, decoded);
   }
   return decoded;
@@ -61,12 +66,12 @@ export function unfold<Op, Value>(base: Write<Op> | null, rules: Rules<Op, Value
 /** Returns the base with a trail, which matters to writes up to `upTo`: its last accept time, or an expiry. */
 export function withTrail<Op, Value>(
   base: Write<Op>,
-  { floor, writes }: Unfolded<Op>,
+  { floor, writes, absorbed = [] }: Unfolded<Op>,
   upTo: number,
   rules: Rules<Op, Value>,
 ): Write<Op> {
   const bytes = encodeWrites(
-    floor === null ? writes : [floor, ...writes],
+    floor === null ? writes : [floor, ...absorbed, ...writes],
     rules.machine.bytes,
     referenceOf(base, rules),
   );
@@ -126,6 +131,22 @@ export function anyNeedsReplay<Op, Value>(
 ): boolean {
   if (base?.summary?.trail === undefined) return needsReplay(base, writes[0], rules);
   return writes.some((write) => needsReplay(base, write, rules));
+}
+
+/**
+ * Like `anyNeedsReplay`, but false for a write that only might repeat an operation of the trail, and does not. The next write
+ * on a busy counter always might, and a trail that is kept for devices would never be folded.
+ */
+export function anyMeetsTrail<Op, Value>(
+  base: Write<Op> | null,
+  writes: readonly Write<Op>[],
+  rules: Rules<Op, Value>,
+): boolean {
+  const { trail, shares = [] } = base?.summary ?? {};
+  if (trail === undefined || base?.valueDropped === true || shares.some(isMoved))
+    return anyNeedsReplay(base, writes, rules);
+  const names = new Set(unfold(base, rules).writes.map(nameOperation));
+  return writes.some((it) => it.acceptTime <= trail.upTo || isMoved(it) || names.has(nameOperation(it)));
 }
 
 /** The entry that has the same writes, with the trail of the base back among those of the history. */

@@ -5,7 +5,7 @@ import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
 import type { OperationBytes } from '../../../base/state-machine.js';
 import { readExtension, readSummary, writeExtension, writeSummary } from '../../../base/summary-codec.js';
 import { listOf } from '../model/sequences.js';
-import { type AcceptStamp, boundOf, type Draft, newWrite, setBound, type Write } from '../model/write.js';
+import { type AcceptStamp, boundOf, type Draft, distanceTo, newWrite, setBound, type Write } from '../model/write.js';
 
 /* A self-contained encoding of writes, for trails and staged pages (docs/internals/formats/data-directory.md). */
 
@@ -20,6 +20,8 @@ const HAS_KEY = 128;
 const VALUE_DROPPED = 256;
 const RESUBMITTED = 512;
 const HAS_DATE = 1024;
+const IS_PLACED = 2048;
+const IS_BORN = 4096;
 
 /** Shorter bodies are not compared with the reference. */
 const SHARED_BYTES_MIN = 16;
@@ -58,7 +60,7 @@ export function encodeWrites<Op>(
   let previous = 0;
   let expanded = 0;
   for (const write of writes) {
-    const { acceptTime, over, overToo, summary, key, date } = write;
+    const { acceptTime, over, overToo, summary, key, date, placedAt, bornAt } = write;
     const bound = boundOf(write);
     const body = codec.bodyOf(write.operation);
     const mayShare = body.length >= SHARED_BYTES_MIN && expanded + body.length <= EXPANDED_BYTES_MAX;
@@ -70,7 +72,7 @@ export function encodeWrites<Op>(
       flag(write.part, PART) + flag(write.valueDropped, VALUE_DROPPED) + flag(write.resubmitted, RESUBMITTED);
     const layout = flag(isShared, SHARES_BODY) + flag(acceptTime < previous, IS_EARLIER);
     const fields = flag(summary, HAS_SUMMARY) + flag(key !== reference.key, HAS_KEY) + flag(date, HAS_DATE);
-    bytes.number(causal + marks + layout + fields);
+    bytes.number(causal + marks + layout + fields + flag(placedAt, IS_PLACED) + flag(bornAt, IS_BORN));
     writeOrigin(write.origin);
     bytes.number(Math.abs(acceptTime - previous));
     previous = acceptTime;
@@ -86,6 +88,8 @@ export function encodeWrites<Op>(
     bytes.bytes(isShared ? body.subarray(head, body.length - tail) : body);
     if (date !== undefined) bytes.number(date);
     if (bound !== undefined) bytes.number(acceptTime - bound);
+    if (placedAt !== undefined) bytes.number(distanceTo(write, placedAt));
+    if (bornAt !== undefined) bytes.number(distanceTo(write, bornAt));
     if (overToo !== undefined) bytes.number(overToo.length);
     for (const stamp of [...(overToo ?? []), ...listOf(over)]) {
       writeOrigin(stamp.origin);
@@ -141,7 +145,7 @@ export function decodeWrites<Op>(encoded: Uint8Array, codec: OperationBytes<Op>,
     return concatBytes([body.subarray(0, head), bytes.view(), body.subarray(body.length - tail)]);
   };
   while (bytes.remaining > 0) {
-    const flags = within(bytes.number(), 0, 2 * HAS_DATE - 1);
+    const flags = within(bytes.number(), 0, 2 * IS_BORN - 1);
     const origin = readOrigin();
     acceptTime = within(acceptTime + ((flags & IS_EARLIER) === 0 ? 1 : -1) * bytes.number(), 1, TIME_MAX);
     const client = named(clients, () => bytes.text() as ClientId);
@@ -153,6 +157,8 @@ export function decodeWrites<Op>(encoded: Uint8Array, codec: OperationBytes<Op>,
     if ((flags & PART) !== 0) write.part = true;
     if ((flags & HAS_DATE) !== 0) write.date = within(bytes.number(), 1, TIME_MAX);
     if ((flags & HAS_AFTER) !== 0) setBound(write, client, before());
+    if ((flags & IS_PLACED) !== 0) write.placedAt = before();
+    if ((flags & IS_BORN) !== 0) write.bornAt = before();
     if ((flags & HAS_OVER_TOO) !== 0)
       write.overToo = Array.from({ length: within(bytes.number(), 0, 2 * ORIGINS_MAX) }, readStamp);
     if ((flags & HAS_OVER) !== 0) write.over = readStamp();

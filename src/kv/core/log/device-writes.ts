@@ -1,12 +1,15 @@
 import { deviceOfClient, MARK_KEYS } from '../../../base/device-id.js';
+import { firstIn, isOverruledByBase } from '../keys/base-rivals.js';
 import { yieldsTo } from '../keys/effects.js';
-import { isOverruledByBase, madeOf, overruled } from '../keys/overruling.js';
+import { madeOf, overruled } from '../keys/overruling.js';
 import { unfold } from '../keys/trail.js';
 import type { DeviceKnowledge } from '../messages/messages.js';
 import { iterable } from '../model/sequences.js';
-import { type Write, withBound } from '../model/write.js';
+import { type Write, withBound, withCausality } from '../model/write.js';
+import { listBeside, overAbsorbed } from './absorbing.js';
+import { withBirth } from './births.js';
 import { place } from './device-placement.js';
-import { listIfLate } from './late-operations.js';
+import { listRevival, startMadeAfter } from './late-operations.js';
 import type { WriteLog } from './write-log.js';
 
 /*
@@ -21,15 +24,40 @@ export function acceptOfDevice<Op, Value>(
   writes: readonly Write<Op>[],
   made: number,
   saw: DeviceKnowledge,
+  mayTime: () => boolean,
 ): void {
   const madeAt = madeAtOf(log, writes, made, saw);
-  const placed = writes.map((write) => place(log, withBound(write, madeAt), saw));
+  const placed = writes.map((given) => {
+    const write = overAbsorbed(log, place(log, withBound(given, madeAt), saw), saw.absorbed?.get(given.key));
+    return withBirth(log, saw.ageMs === undefined ? write : withPlace(log, write, mayTime), mayTime);
+  });
   log.append(placed);
   for (const write of placed) {
     const base = log.storage.base(write.key);
     if (base !== null) log.ledger.arrived(write, base, { isClaimed: true, mayHaveSeenBase: false });
-    if (saw.isTimed === true) listIfLate(log, write, saw.times.get(write.key) ?? 0, saw.revived?.get(write.key));
+    const removal = saw.revived?.get(write.key);
+    const absorbed = saw.absorbed?.get(write.key);
+    if (saw.isTimed === true && removal !== undefined) listRevival(log, write, removal);
+    if (absorbed !== undefined) listBeside(log, write, absorbed, saw);
   }
+}
+
+/**
+ * Gives a write its `placedAt`, so that it also loses to the later puts and deletes that this replica lacks. It has been
+ * judged against the others. Of those that are compacted here, another replica may still have the logged writes.
+ */
+function withPlace<Op, Value>(log: WriteLog<Op, Value>, write: Write<Op>, mayTime: () => boolean): Write<Op> {
+  const { machine } = log.rules;
+  const { key, operation, acceptTime } = write;
+  const isIdle = machine.dismissed(operation) !== null || machine.outdatedOf(operation)?.isVoid === true;
+  if (key.startsWith(MARK_KEYS) || write.overruled === true || isIdle || !mayTime()) return write;
+
+  const made = madeOf(write);
+  if (machine.isBlind(operation)) return withCausality(write, { placedAt: made });
+  const later = startMadeAfter(log, key, made);
+  const compacted = firstIn(log.baseOrTombstone(key), log.rules)?.acceptTime ?? 0;
+  const placedAt = Math.min(Math.max(later === null ? made : madeOf(later), compacted), acceptTime);
+  return log.againstBase(withCausality(write, { placedAt }));
 }
 
 type Unstamped = Pick<Write<never>, 'key' | 'client' | 'clientTime'>;
@@ -143,8 +171,7 @@ export function dropAllCopies<Op, Value>(log: WriteLog<Op, Value>): void {
 
 /** Records in the writes on a key that its base overrules them. */
 export function recordOverruled<Op, Value>(log: WriteLog<Op, Value>, base: Write<Op>): void {
-  const { machine } = log.rules;
   for (const [position, write] of [...log.storage.history(base.key)].entries()) {
-    if (isOverruledByBase(base, write, machine)) log.exchange(overruled(write), position);
+    if (isOverruledByBase(base, write, log.rules)) log.exchange(overruled(write), position);
   }
 }

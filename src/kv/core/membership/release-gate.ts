@@ -78,6 +78,14 @@ export class ReleaseGate {
     return null;
   }
 
+  /** Like `admit`, for a write that can do without that form. False if it must. */
+  admitsOptional(edition: number): boolean {
+    if (edition <= this.#required) return true;
+    if (this.#lacking(edition).length > 0) return false;
+    this.#require(edition);
+    return true;
+  }
+
   /** Takes the requirement that a batch announces. A restricted peer cannot lock members out, so its writes wait instead. */
   follow(required: number, isTrusted: boolean): Refused | null {
     if (required > EDITION) return tooOld(this.#parts.self);

@@ -81,10 +81,20 @@ export interface Write<Op> extends AcceptStamp {
   /** For a device's write: when the device made it, as its server estimates, in the unit of accept times. */
   readonly madeAt?: number;
   /**
-   * For a device's put or delete, instead of `madeAt`: it has lost to a write that was made later, and takes no effect
+   * For a device's write, instead of `madeAt`: it has lost to a write that was made later, and takes no effect
    * (overruling.ts).
    */
   readonly overruled?: true;
+
+  // Accept times that a replica records only if every member can read them (membership/release-gate.ts).
+
+  /**
+   * For a device's write: a put or delete that was made after this time overrules it, whatever its kind. A total has that
+   * of the put or delete with which its value began.
+   */
+  readonly placedAt?: number;
+  /** For a put, or a total that began with one: the key's earlier record had ended before this time. */
+  readonly bornAt?: number;
 
   // What pruning and compaction leave.
 
@@ -210,12 +220,13 @@ export function withBound<Op>(write: Write<Op>, bound: number): Write<Op> {
 /** The causal metadata of a write. */
 export type Causality = Pick<
   Write<never>,
-  keyof Bound | 'over' | 'overToo' | 'keepsOwnWritesUpTo' | 'valueDropped' | 'summary'
+  keyof Bound | 'placedAt' | 'bornAt' | 'over' | 'overToo' | 'keepsOwnWritesUpTo' | 'valueDropped' | 'summary'
 >;
 
 /** True if any of these fields is set, not counting `keepsOwnWritesUpTo` and `summary`. */
 export function hasMetadata(known: Causality): boolean {
   const { over, overToo, valueDropped } = known;
+  if (known.placedAt !== undefined || known.bornAt !== undefined) return true;
   return boundOf(known) !== undefined || over !== undefined || overToo !== undefined || valueDropped !== undefined;
 }
 
@@ -224,6 +235,11 @@ export function withCausality<Op>(write: Write<Op>, known: Causality): Write<Op>
   return hasMetadata(known) || known.keepsOwnWritesUpTo !== undefined || known.summary !== undefined
     ? copyOf(write, known)
     : write;
+}
+
+/** How far a time precedes a write, as the formats encode it. A corrected clock may have moved the write to before it. */
+export function distanceTo({ acceptTime }: AcceptStamp, time: number): number {
+  return Math.max(acceptTime - time, 0);
 }
 
 /** Returns the write with another operation. */
@@ -240,6 +256,9 @@ function copyOf<Op>(write: Write<Op>, known: Causality): Draft<Op> {
   if (after !== undefined) draft.after = after;
   if (madeAt !== undefined) draft.madeAt = madeAt;
   if (overruled !== undefined) draft.overruled = overruled;
+  const { placedAt = write.placedAt, bornAt = write.bornAt } = known;
+  if (placedAt !== undefined) draft.placedAt = placedAt;
+  if (bornAt !== undefined) draft.bornAt = bornAt;
   if (over !== undefined) draft.over = over;
   if (overToo !== undefined) draft.overToo = overToo;
   if (valueDropped !== undefined) draft.valueDropped = valueDropped;

@@ -1,6 +1,7 @@
 import { deviceOfClient } from '../../../base/device-id.js';
 import { leavesOf } from '../../../base/fields.js';
 import type { Origin } from '../../../base/ids.js';
+import { once } from '../../../base/once.js';
 import type { Explained, Listed } from '../conflicts/conflict-index.js';
 import { unfold } from '../keys/trail.js';
 import type { WriteLog } from '../log/write-log.js';
@@ -8,7 +9,7 @@ import { findLast, withoutRange } from '../model/history.js';
 import type { Write } from '../model/write.js';
 import { JUDGED_KEYS_MAX } from './conflict-listing.js';
 
-/** A longer history is searched for a device's conflicts only if this many last writes include a put, delete or patch. */
+/** A longer history without puts and deletes is searched for a device's conflicts only if this many last writes include a patch. */
 const SEARCHED_WRITES_MAX = 512;
 
 /** Finds the conflicts that a device has lost. A `device` is a result of `deviceOfClient`. */
@@ -51,17 +52,20 @@ export class DeviceLosses<Op, Value> {
   }
 
   /**
-   * True if a conflict that is not open was dismissed or retracted. Compaction leaves no record of either, so this rules
+   * Returns a test of whether a conflict that is not open was dismissed or retracted. Compaction leaves no record of either, so it rules
    * out the other reasons for its absence. After those, the device may have the only copy of the losing write.
    */
-  isResolved(key: string, stamp: string, ageMs: number): boolean {
+  resolvedOn(key: string): (stamp: string, ageMs: number) => boolean {
     const { storage, rules, seen, ledger } = this.#log;
     const { dismissed, isTotal } = rules.machine;
-    if (storage.history(key).some(({ operation }) => dismissed(operation) === stamp)) return true;
-    const [time, ...origin] = stamp.split('@');
-    if (!seen.covers(origin.join('@') as Origin, Number(time))) return false;
+    const dismissals = once(() => new Set(storage.history(key).map(({ operation }) => dismissed(operation))));
     // Another replica may have listed a write that this one has only as a part of a total.
-    return ageMs < ledger.completeForMs && !ledger.on(key).some(({ operation }) => isTotal(operation));
+    const hasTotal = once(() => ledger.on(key).some(({ operation }) => isTotal(operation)));
+    return (stamp, ageMs) => {
+      const [time, ...origin] = stamp.split('@');
+      if (dismissals().has(stamp)) return true;
+      return seen.covers(origin.join('@') as Origin, Number(time)) && ageMs < ledger.completeForMs && !hasTotal();
+    };
   }
 
   /** The open conflicts that a device has lost on a key. None if `lostBy` would not search the key. */
@@ -81,7 +85,8 @@ export class DeviceLosses<Op, Value> {
     const overwrites = ({ operation }: Write<Op>): boolean => isBlind(operation) || isPatch(operation);
     // Judging a busy counter at each state of each device would cost too much.
     const recent = withoutRange(history, 0, history.length - SEARCHED_WRITES_MAX);
-    if (recent.length < history.length && findLast(recent, overwrites) === undefined) return false;
+    const mayHaveLost = histories.mayHaveBlind(key) || history.at(0)?.overruled === true;
+    if (recent.length < history.length && !mayHaveLost && findLast(recent, overwrites) === undefined) return false;
     if (histories.lastOfDevice(key, device, isOfDevice) !== undefined) return true;
     // A patch may overwrite a put or patch that is compacted.
     const base = storage.base(key);

@@ -1,3 +1,4 @@
+import { restorerOf } from '../../../base/restorer.js';
 import { positionOf } from '../keys/key-history.js';
 import { windowOf } from '../keys/key-window.js';
 import { nameOf, outcomesOf } from '../keys/outcomes.js';
@@ -26,24 +27,10 @@ export function historyPage<Op, Value>(
     : page;
 }
 
-/**
- * True if a client has repeated an operation that must count once, and has then dismissed its conflict. Once that dismissal
- * is compacted, the lost write is gone.
- */
-function wasRestored<Op, Value>(log: WriteLog<Op, Value>, key: string, { stamp, operation }: PastWrite<Op>): boolean {
-  const { machine } = log.rules;
-  if (machine.isBlind(operation) || machine.isIdempotent(operation)) return false;
-  const index = log.histories.indexOf(key);
-  if (index !== null && index.lastDismissal < stamp.acceptTime) return false;
-
-  const name = nameStamp(stamp);
-  // A client may restore several writes at once, so others may come between the repetition and the dismissal.
-  const repeaters = new Set<string>();
-  for (const write of log.storage.history(key).filter((it) => log.order(it, stamp) > 0)) {
-    if (machine.dismissed(write.operation) === name && repeaters.has(write.client)) return true;
-    if (machine.equal(write.operation, operation)) repeaters.add(write.client);
-  }
-  return false;
+/** True if an operation that must count once has been restored. Once its dismissal is compacted, the lost write is gone. */
+function wasRestored<Op, Value>(log: WriteLog<Op, Value>, key: string, { stamp }: PastWrite<Op>): boolean {
+  const { client, clientTime } = restorerOf(nameStamp(stamp));
+  return log.histories.copiesOf(key, client, clientTime).writes.length > 0;
 }
 
 function pageOf<Op, Value>(

@@ -1,10 +1,11 @@
 import type { ClientId } from '../../../base/ids.js';
+import { firstIn } from '../keys/base-rivals.js';
 import { foldHistory, startOf, type ValueUnder, writeAt } from '../keys/key-history.js';
 import { outcomesOf } from '../keys/outcomes.js';
 import { madeOf } from '../keys/overruling.js';
 import { droppedAt, mergeWrites, unfold } from '../keys/trail.js';
 import { madeAtOf } from '../log/device-writes.js';
-import { followsForgottenDelete } from '../log/late-operations.js';
+import { followsForgottenDelete, startMadeAfter } from '../log/late-operations.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { BatchRequest, DeviceKnowledge } from '../messages/messages.js';
 import { countEarlier, countUpTo, findLast, type History, withoutRange } from '../model/history.js';
@@ -62,8 +63,12 @@ export class UnseenChanges<Op, Value> {
     this.#clock = clock;
   }
 
-  /** True if the key's value has expired after the time of day `madeMs`. */
-  hasExpiredSince(key: string, madeMs: number, now: number): boolean {
+  /** True if the value on which a write was made has expired. `made` is the accept time at the time of day `madeMs`. */
+  hasExpiredSince(
+    key: string,
+    { made, madeMs }: { readonly made: number; readonly madeMs: number },
+    now: number,
+  ): boolean {
     const log = this.#log;
     const clock = this.#clock;
     const dropped = log.droppedExpiry(key);
@@ -72,10 +77,34 @@ export class UnseenChanges<Op, Value> {
     // Computing a large set for each of its additions would take quadratic time.
     if (!this.#mayExpire(key)) return false;
 
-    const value = log.read(key);
-    if (value?.kind !== 'value' || value.expires === null) return false;
-    const expiresAt = clock.utcOf(value.expires) ?? 0;
-    return madeMs < expiresAt && expiresAt <= (clock.utcOf(clock.dateOf(clock.reading(now), now)) ?? 0) + STAMPING_MS;
+    const today = (clock.utcOf(clock.dateOf(clock.reading(now), now)) ?? 0) + STAMPING_MS;
+    const hasEnded = (value: ValueUnder<Op, Value>): boolean => {
+      const expiresAt = value?.kind === 'value' && value.expires !== null ? (clock.utcOf(value.expires) ?? 0) : 0;
+      return madeMs < expiresAt && expiresAt <= today;
+    };
+    if (hasEnded(log.read(key))) return true;
+    // An operation may have started the key again. A put or delete that did so is judged as such.
+    return (
+      startMadeAfter(log, key, made) === null && this.#startedUpTo(key, made) && hasEnded(this.#valueUpTo(key, made))
+    );
+  }
+
+  /** False if a put or delete that was made by the accept time `made` has arrived after it, so that the stamps mislead. */
+  #startedUpTo(key: string, made: number): boolean {
+    const log = this.#log;
+    const last = log.histories.indexOf(key)?.lastBlind;
+    const isStart = (it: Write<Op>): boolean => log.rules.machine.isBlind(it.operation) && it.overruled !== true;
+    const start = last === 0 ? undefined : findLast(log.storage.view(key), isStart, last);
+    return ((start ?? firstIn(log.storage.base(key), log.rules))?.acceptTime ?? 0) <= made;
+  }
+
+  /** Like `#foldedUpTo`, without a replay of the log, and also for a value that was dropped. */
+  #valueUpTo(key: string, time: number): ValueUnder<Op, Value> {
+    const { rules, storage, histories } = this.#log;
+    const base = storage.base(key);
+    if (base === null || base.acceptTime <= time) return histories.readBefore(key, countUpTo(storage.view(key), time));
+    const { floor, writes } = unfold(base, rules);
+    return foldHistory(floor, writes.slice(0, countUpTo(writes, time)), rules);
   }
 
   #mayExpire(key: string): boolean {
@@ -83,7 +112,12 @@ export class UnseenChanges<Op, Value> {
     const base = storage.base(key);
     const hasTtl =
       histories.indexOf(key)?.hasTtl ?? storage.history(key).some((it) => rules.machine.hasTtl(it.operation));
-    return hasTtl || (base !== null && startOf(base, rules).expires !== null);
+    if (hasTtl || base === null) return hasTtl;
+    const { floor, writes } = unfold(base, rules);
+    const expires = (it: Write<Op>): boolean => startOf(it, rules).expires !== null;
+    return (
+      expires(base) || (floor !== null && expires(floor)) || writes.some((it) => rules.machine.hasTtl(it.operation))
+    );
   }
 
   /** The key's value as a total, as it was at the accept time `saw`; undefined if the replica no longer knows it. */
@@ -167,9 +201,9 @@ export class UnseenChanges<Op, Value> {
       if (!added.some((it) => this.#isOpaque(it))) return { changes, isContinued: true, cursor };
     }
 
-    const { floor, writes: trail } = unfold(base, log.rules);
+    const { floor, absorbed = [], writes: trail } = unfold(base, log.rules);
     const isForgotten = followsForgottenDelete(log, key, saw);
-    const compacted = [...listOf(floor), ...trail].filter((it) => it.acceptTime > saw && matters(it));
+    const compacted = [...absorbed, ...listOf(floor), ...trail].filter((it) => it.acceptTime > saw && matters(it));
     const lastOfOthers =
       index?.authors.lastOfOthers(batch.client) ?? findLast(view, (it) => it.client !== batch.client)?.acceptTime ?? 0;
     if (!isForgotten && lastOfOthers <= saw && compacted.every(isOwn))

@@ -22,7 +22,7 @@ const DROP_RATE = 24;
 export interface WallReport {
   /** Its machine's clock, or its estimate if that is not set. */
   readonly now: number;
-  /** Equal to `now` if the clock is not set. Any other value means that it is set. */
+  /** Equal to `now` if the clock is not set. Otherwise the time of its last start or step by that clock, or 0. */
   readonly since: number;
   /** The median of the clocks that it has read, if those are three or more. */
   readonly median?: number | undefined;
@@ -34,6 +34,8 @@ interface Reading {
   readonly own: number | null;
   /** Null if the peer knows fewer than three clocks. */
   readonly median: number | null;
+  /** True if the peer's clock has run for about as long as this machine's, or longer, without a start or a step. */
+  readonly isSteadier: boolean;
   /** False for a restricted peer. */
   readonly votes: boolean;
   /** The uptime at the pull. */
@@ -87,6 +89,8 @@ export class TimeOfDay {
   #swept: number;
   /** The uptime at which `#swept` last advanced. */
   #sweptAt: number;
+  /** The uptime at the start, or at the last step of the machine's clock. */
+  #steadyAt: number;
   /** The number of steps of the machine's clock in this run. A virtual machine that resumes from a snapshot takes one. */
   steps = 0;
 
@@ -95,6 +99,7 @@ export class TimeOfDay {
     this.#known = this.isSet(stored.known) ? stored.known : 0;
     this.#swept = this.isSet(stored.swept) ? stored.swept : 0;
     this.#sweptAt = parts.uptime();
+    this.#steadyAt = parts.uptime();
   }
 
   get state(): TimeOfDayState {
@@ -171,7 +176,8 @@ export class TimeOfDay {
       const time = (this.at(now) ?? 0) + skipMs;
       return { now: time, since: time, median: plus(now + skipMs, this.#tally.median) ?? undefined };
     }
-    return { now: Math.floor(now) + skipMs, since: 0, median: plus(now + skipMs, this.#tally.median) ?? undefined };
+    const since = Math.max(Math.floor(now - this.#steadyMs) + skipMs - 1, 0);
+    return { now: Math.floor(now) + skipMs, since, median: plus(now + skipMs, this.#tally.median) ?? undefined };
   }
 
   /** Takes a reading from a peer's reply to a request that left at `askedAt`. */
@@ -188,8 +194,10 @@ export class TimeOfDay {
     const own = report.since === report.now ? null : offsetOf(report.now - skipMs);
     const median = report.median === undefined ? null : offsetOf(report.median - skipMs);
     const before = this.#readings.get(peer);
-    this.#readings.set(peer, { own, median, votes, at: this.#parts.uptime() });
-    if (before?.own !== own || before.median !== median || before.votes !== votes) this.#count(now);
+    const isSteadier = report.since > 0 && report.now - report.since > this.#steadyMs - CLOCK_ERROR_MS;
+    this.#readings.set(peer, { own, median, votes, isSteadier, at: this.#parts.uptime() });
+    const isSame = before?.own === own && before.median === median && before.votes === votes;
+    if (!isSame || before.isSteadier !== isSteadier) this.#count(now);
   }
 
   clocks(now: number): Clocks {
@@ -214,6 +222,10 @@ export class TimeOfDay {
     this.#count(now);
   }
 
+  get #steadyMs(): number {
+    return this.#parts.uptime() - this.#steadyAt;
+  }
+
   get #sinceCheck(): number {
     return this.#checked === null ? 0 : (this.#parts.steady?.() ?? 0) - this.#checked.steady;
   }
@@ -221,6 +233,7 @@ export class TimeOfDay {
   /** After a step ahead, the machine may have been suspended, and its clock be right. Nothing but setting it goes back. */
   #stepped(step: number): void {
     this.steps += 1;
+    this.#steadyAt = this.#parts.uptime();
     if (step > 0) return this.#readings.clear();
     for (const [peer, reading] of this.#readings) {
       this.#readings.set(peer, { ...reading, own: plus(-step, reading.own), median: plus(-step, reading.median) });
@@ -237,7 +250,10 @@ export class TimeOfDay {
     const median = votes.length >= 3 ? middleOf(votes) : null;
     const relayed = middleOf(sorted(voters.flatMap((it) => it.median ?? [])));
     const agreed = median ?? relayed;
-    const best = agreed ?? (isRestricted ? middleOf(peers) : null) ?? own[0] ?? middleOf(peers);
+    // Two clocks cannot vote. The one that was started or set last is in doubt, as both are after a power cut.
+    // It must not expire what the other still shows, since that could restart a counter for good.
+    const older = voters.find((it) => it.isSteadier && (it.own ?? 0) < -CLOCK_ERROR_MS)?.own;
+    const best = agreed ?? (isRestricted ? middleOf(peers) : null) ?? older ?? own[0] ?? middleOf(peers);
     this.#tally = { median, agreed, best, earliest: all[0] ?? agreed, latest: votes.at(-1) ?? best };
     if (best !== null) this.#known = Math.floor(now - this.#sinceCheck) + best;
   }

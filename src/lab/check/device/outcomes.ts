@@ -89,9 +89,11 @@ class OutcomeCheck {
         if (!this.#isOwed(write) || (kind === 'delete' && write.tab !== undefined)) continue;
         const others = edits.map(([other]) => other).filter((other) => other !== write);
         const stands = showsEdit(value ?? '', field, part);
-        if (others.every((it) => this.#isBefore(it, write) && !this.#excuses.mayOvertake(it, write)))
-          this.#checkLastEdit(write, stands, `${key} = ${value}`);
-        if (kind === 'merge' && !stands && !others.some((other) => mayKnow(record, other, write)))
+        const isLast = others.every((it) => this.#isBefore(it, write) && !this.#excuses.mayOvertake(it, write));
+        // A device's patch leaves a deleted record deleted. It must then be listed.
+        const isOrphan = kind === 'merge' && write.tab !== undefined && edits.some(([, it]) => it[1] === 'delete');
+        if (isLast && !isOrphan) this.#checkLastEdit(write, stands, `${key} = ${value}`);
+        if (kind === 'merge' && !stands && ((isLast && isOrphan) || !others.some((it) => mayKnow(record, it, write))))
           this.#checkListed(write, key, text, this.#ofAbsence(write));
       }
     }

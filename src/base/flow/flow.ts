@@ -1,9 +1,27 @@
+import { assert } from '../outcome.js';
 import { BaseDelay } from './base-delay.js';
 
 /*
  * The flow control of all bulk transfers. As in LEDBAT (RFC 6817), the data in flight follows the queueing delay, which is
  * the round trip beyond the shortest one. The window is the measured rate times the wanted round trip, so it shrinks within
  * a round trip when the queue grows. docs/internals/protocol/flow-control.md has the reasons.
+ *
+ *     probing ──1──▶ growing ◀──2──▶ steady
+ *        ▲──────────────┴──────3───────┘
+ *
+ * Probing. The flow cannot tell its own queue from a long path, so it lets its pieces drain and then sends one small piece
+ * alone. That round trip is the base delay. Every flow begins here.
+ *
+ * Growing. Pieces arrive with hardly more than the base delay, so the link has room. The window is multiplied in each round
+ * trip, by a gain that rises for as long as no queue appears.
+ *
+ * Steady. A queue has appeared, or the window is at its largest. The window is what the link carries in the base delay plus
+ * the target, and one spare piece.
+ *
+ * 1. The probe is sent. After a periodic probe the window is as before, so a steady flow stays steady.
+ * 2. The added delay passes a quarter of the target, or has stayed below that for two round trips.
+ * 3. The base delay is due for a measurement, the connection broke, or the link has changed between two transfers. In the
+ *    last two cases the window starts again from two small pieces, and recovers at once if the base delay is unchanged.
  */
 
 /** The queueing delay that a transfer aims at, in milliseconds, and the most that any option allows. */
@@ -67,7 +85,7 @@ export class Flow {
   /** The pieces in flight, each with the value of `#delivered` when it was sent. */
   readonly #flight = new Map<Piece, number>();
   #delivered = 0;
-  /** Its value when a piece was last sent with nothing in flight. */
+  /** The value of `#delivered` when the link was last empty. The pieces sent since then, before any arrived, met no queue. */
   #deliveredAtPause = 0;
   /** The arrivals of the last round trip. */
   #samples: Sample[] = [];
@@ -246,6 +264,11 @@ export class Flow {
     return Math.min(Math.round(this.#window / pieces / (pieces < this.#pieces ? 1 : fill)), pieceBytesMax);
   }
 
+  /**
+   * Sets the window from the arrivals of the last round trip. The window that the measured rate justifies is always
+   * allowed. A larger one is tried only while the link shows no queue, since the rate can never exceed what the window has
+   * offered. `mayOnlyGrow` is true if too little was in flight to have filled the link.
+   */
   #adjust(now: number, mayOnlyGrow: boolean): void {
     const { piecesMax, pieceBytesMax, pieceBytesMin } = this.#options;
     const samples = this.#samples;
@@ -281,6 +304,7 @@ export class Flow {
     const windowMax = this.#pieces * pieceBytesMax;
     const least = mayOnlyGrow || isIdle ? this.#window : this.#windowMin;
     this.#window = Math.min(Math.max(wanted, least), windowMax);
+    assert(this.#window > 0, 'a flow has a window');
     this.#isGrowing = isIdle && this.#gain > GAIN_MIN && this.#window < windowMax;
   }
 }

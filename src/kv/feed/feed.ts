@@ -1,7 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import { DIGEST_MODULUS } from '../../base/hash.js';
 import { compareKeys } from '../../base/ids.js';
-import { isRefused } from '../../base/outcome.js';
+import { assert, isRefused } from '../../base/outcome.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import type { VersionVector } from '../core/model/version-vector.js';
 import type { KeyEntry } from '../core/ports/storage.js';
@@ -9,6 +9,29 @@ import type { ClaimedState, ClaimedValue } from '../core/reads/claimed-state.js'
 import type { KvOperation } from '../machine/kv.js';
 import { Fill, type Filled, type FillRequest } from './fill.js';
 import { inSteps } from './steps.js';
+
+/*
+ * A feed gives a follower, such as a device, the values under some prefixes, and keeps them current. It sends values and not
+ * writes, so a key that changes a hundred times while the follower is slow is sent once. The pages between two cursors form
+ * one *state*: the follower shows them together, and so never sees half of a batch.
+ *
+ *     walking ──1──▶ reporting ◀──2──▶ current
+ *
+ * Walking. The feed visits every key under its prefixes, and reports those that the follower's cursor does not cover, or
+ * those in the ranges whose digests differ. It pauses after each page, and the store changes meanwhile. The walk is skipped
+ * if the replica still has the list of the keys that changed since the cursor.
+ *
+ * Reporting. The feed reads and reports the keys that have changed since it began, including those that the walk had
+ * already passed. Writes may add to them at any time.
+ *
+ * Current. No changed key is left, so the follower has the replica's values as of this moment. The page that gets here
+ * has the cursor. A fill adds some keys of a new prefix to each such page, which keeps the old prefixes current meanwhile.
+ *
+ * 1. The walk has ended. No page of a walk has a cursor.
+ * 2. The last changed key is reported, or a followed key changes.
+ *
+ * In any state the feed can fail, for example because too many keys wait. The follower then opens another from its cursor.
+ */
 
 /** The most keys that one page examines. */
 const EXAMINED_MAX = 4_096;
@@ -100,11 +123,7 @@ export interface RecentChanges {
 
 type Extras = Pick<FeedPage, 'differing' | 'unchanged' | 'walked'>;
 
-/**
- * Follows key prefixes of a replica. It first walks their keys, and reports those that the cursor does not cover. So the
- * cost of resuming depends only on the follower's own keys. Keys that change meanwhile are reported again afterwards,
- * and a state is whole once none is left.
- */
+/** Follows key prefixes of a replica. The cost of resuming depends only on the follower's own keys. */
 export class Feed {
   readonly request: FeedRequest;
   readonly #state: Claimed;
@@ -202,6 +221,7 @@ export class Feed {
     // A claim changes values without adding to the recent changes. A follower that resumed from this position after the
     // claim would miss those keys, so it gets none, and resumes by a walk.
     const recent = this.#unclaimed.size === 0 ? this.#recent.position() : null;
+    assert(this.#changed.size === 0, 'a cursor follows every changed key');
     return { changes, ...filled, cursor: { seen: this.#state.seen.clone(), recent } };
   }
 

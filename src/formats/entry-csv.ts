@@ -45,6 +45,8 @@ export async function* csvEntries(pages: AsyncIterable<TextPage>, form: CsvForm)
   let text = '';
   let from = 0;
   let isWithinQuotes = false;
+  /** The lines of a header that so far end within a quoted name. */
+  let begun: TextLine | null = null;
   try {
     for await (const page of withReturns(pages)) {
       for (const line of page) {
@@ -55,7 +57,11 @@ export async function* csvEntries(pages: AsyncIterable<TextPage>, form: CsvForm)
             continue;
           }
           if (line.text.trim() === '') continue;
-          columns = form.header ? columnsNamed(line, form, separator) : columnsNumbered(line, form, separator);
+          const header: TextLine =
+            begun === null ? line : { number: begun.number, text: `${begun.text}\n${line.text}` };
+          begun = form.header && endsWithinName(header.text) ? header : null;
+          if (!form.header) columns = columnsNumbered(line, form, separator);
+          else if (begun === null) columns = columnsNamed(header, form, separator);
           if (columns === null && above.push(line) > ABOVE_HEADER_MAX) throw withoutHeader(above, form);
           if (columns === null || form.header) continue;
         }
@@ -90,6 +96,10 @@ async function* withReturns(pages: AsyncIterable<TextPage>): AsyncGenerator<Text
     if (isReturning !== true) yield page;
     else yield page.flatMap(({ text }) => text.split('\r').map((line) => ({ number: ++number, text: line })));
   }
+}
+
+function endsWithinName(header: string): boolean {
+  return countOf('"', header) % 2 === 1 && /(?:^|[,;\t|])"[^"]*$/.test(header);
 }
 
 function countOf(character: string, text: string): number {

@@ -11,6 +11,8 @@ import { isFormula } from './entry-text.js';
 const NUMBER = /^-?(?:(?:0|[1-9]\d{0,14})|(?:0|[1-9]\d*)[.,]\d+|\d(?:[.,]\d+)?e[+-]\d+)$/i;
 /** A number such as 1,234, whose mark may separate either thousands or decimals. */
 const AMBIGUOUS = /^-?[1-9]\d{0,2}([.,])\d{3}$/;
+/** A number with separators of thousands that cannot be a decimal mark, such as 1.250,25, or 1 250 with a no-break space. */
+const GROUPED = /^-?[1-9]\d{0,2}(?:(?:,\d{3})+\.\d+|(?:\.\d{3})+,\d+|(?:[\u00a0\u202f']\d{3}){1,4}(?:[.,]\d+)?)$/;
 /** Digits that are not a quantity, such as a postcode or a telephone number. */
 const CODE = /^(?:[0+]\d+|\d{16,})$/;
 const WORD = /^(?:true|false|TRUE|FALSE|null)$/;
@@ -31,6 +33,7 @@ export function textCellOf(text: string): string {
 export function jsonOfCell(cell: string, separator: string): string {
   if (WORD.test(cell)) return cell.toLowerCase();
   if (isStructure(cell)) return compactJson(cell);
+  if (GROUPED.test(cell)) return cell.replace(/[\u00a0\u202f']|[.,](?=.*[.,])/g, '').replace(',', '.');
   const mark = AMBIGUOUS.exec(cell)?.[1];
   if (NUMBER.test(cell) && (mark === undefined || mark === decimalMarkOf(separator))) return cell.replace(',', '.');
   return JSON.stringify(textOfCell(cell));
@@ -52,7 +55,9 @@ function decimalMarkOf(separator: string): string {
 
 function needsMark(text: string): boolean {
   const bare = text.replace(LEADING_MARKS, '');
-  return bare === '' || isFormula(bare) || [NUMBER, CODE, WORD].some((form) => form.test(bare)) || isStructure(bare);
+  return (
+    bare === '' || isFormula(bare) || [NUMBER, GROUPED, CODE, WORD].some((form) => form.test(bare)) || isStructure(bare)
+  );
 }
 
 function isStructure(cell: string): boolean {

@@ -50,6 +50,10 @@ describe('rows', () => {
     ['"3,5"', 3.5],
     ['"1,234"', '1,234'],
     ['1.234', 1.234],
+    ['"1,250.25"', 1_250.25],
+    ['"-1.001.250,25"', -1_001_250.25],
+    ['"1\u00a0250,25"', 1_250.25],
+    ['192.168.100.200', '192.168.100.200'],
     ['1.5E+3', 1_500],
     ['1E5', '1E5'],
     ['4111111111111111', '4111111111111111'],
@@ -59,6 +63,10 @@ describe('rows', () => {
     ['2027-01-09', '2027-01-09'],
   ])('the cell %s is %j', async ([cell, field]) => {
     expect(await read(`id,x\na,${cell}\n`, ID)).toEqual([['a', { id: 'a', x: field }]]);
+  });
+
+  test('may have a line break in the name of a column, below a title with a quote', async () => {
+    expect(await read('5" pipes\nid,"price\n(net)"\na,1\n', ID)).toEqual([['a', { id: 'a', 'price\n(net)': 1 }]]);
   });
 
   test('with a column of values are entries, unless records are requested', async () => {
@@ -76,7 +84,22 @@ describe('rows', () => {
   });
 
   test('of a dump load as the same records', async () => {
-    const tricky = fc.constantFrom('', "'", '12', "'12", '007', '3,5', '1.234', 'null', 'TRUE', '[1]', '=1', '-', ' a');
+    const tricky = fc.constantFrom(
+      '',
+      "'",
+      '12',
+      "'12",
+      '007',
+      '3,5',
+      '1,250.25',
+      '1.234',
+      'null',
+      'TRUE',
+      '[1]',
+      '=1',
+      '-',
+      ' a',
+    );
     const text = fc.oneof(tricky, fc.string({ unit: 'grapheme' }), fc.string());
     const number = fc.oneof(fc.integer(), fc.double({ min: -1e14, max: 1e14, noNaN: true }), fc.constant(1.234));
     const field = fc.oneof(

@@ -96,8 +96,8 @@ export const CATALOGUE = {
     advice: 'Retry shortly.',
   },
   ERR_CLUSTER_MISMATCH: {
-    when: 'A replica, bundle, client or data directory belongs to another cluster.',
-    advice: 'Replicas sync only within one cluster. Start them with the same --cluster.',
+    when: 'A replica, bundle, client or data directory belongs to another cluster, or has unrelated data under the same name.',
+    advice: 'Check the address. Replicas of one cluster need the same --cluster.',
   },
   ERR_VERSION_MISMATCH: {
     when: 'A replica, device or site runs a release that is too old for its peer, for a file, or for a new form of write.',

@@ -19,7 +19,7 @@ ADVICE: Mapping[str, str] = {
     "ERR_FRAME_TOO_LARGE": "Send or request less data at a time. If the request is already small, check that the address belongs to a replica.",
     "ERR_UNKNOWN_METHOD": "Upgrade the replica. Method names have the form Service:method; see barista.thrift.",
     "ERR_OVERLOADED": "Retry shortly.",
-    "ERR_CLUSTER_MISMATCH": "Replicas sync only within one cluster. Start them with the same --cluster.",
+    "ERR_CLUSTER_MISMATCH": "Check the address. Replicas of one cluster need the same --cluster.",
     "ERR_VERSION_MISMATCH": "Upgrade the one with the older release.",
     "ERR_TIE_BREAK_MISMATCH": "Start every replica of the cluster with the same --tie-break.",
     "ERR_CLOCK_MISMATCH": "Start every replica of the cluster with the same --clock.",

@@ -125,6 +125,7 @@ const ACTION_MEANINGS: Readonly<Record<Action['kind'], string>> = {
   restore: 'while it is down: restores the copy',
   revert: 'while it is down: takes its disk back to the copy, so that nothing shows it',
   clone: 'runs a second process on a copy of its data for this duration',
+  stray: 'runs the replica in a foreign cluster with the same IDs for this duration',
   twin: 'runs a second replica with the same ID and separate data for this duration',
   clock: 'sets its wall clock ahead by this amount',
   keepClock: 'has no effect: a wall clock stays as it is when the faults end',

@@ -7,7 +7,7 @@ import type { Link } from './link/link.js';
 import type { Neighbours } from './neighbours.js';
 import type { StepContext } from './step-context.js';
 
-interface AdmissionParts extends Pick<StepContext, 'current' | 'settings' | 'log' | 'limits'> {
+interface AdmissionParts extends Pick<StepContext, 'current' | 'settings' | 'log' | 'limits' | 'unrelated'> {
   readonly incarnations: Pick<Incarnations, 'leaveIfCopied' | 'heardOf'>;
   readonly neighbours: Pick<Neighbours, 'linkTo'>;
 }
@@ -27,8 +27,14 @@ export class Admission {
     const { current, incarnations, neighbours, settings, log } = this.#parts;
     const peer = replicaIdOf(request.from);
     incarnations.leaveIfCopied(peer);
-    if (current.replica.isAddressed(request))
-      incarnations.heardOf(peer, 'fresh' in request ? request.fresh : request.seen);
+    if (current.replica.isAddressed(request)) {
+      const unrelated = this.unrelatedError(request);
+      if (unrelated !== null) return unrelated;
+      // A notice has only a part of a vector, which cannot show whether an unknown sender has the same data.
+      if (!('fresh' in request)) incarnations.heardOf(peer, request.seen);
+      else if (!this.#parts.unrelated.areRefused || current.replica.seen().has(request.from))
+        incarnations.heardOf(peer, request.fresh);
+    }
     const refusal = current.replica.refusalOf(request);
     const asked = `${peer} ${request.to}`;
     if (refusal === null) {
@@ -43,5 +49,12 @@ export class Admission {
       log.warn({ from: request.from, code: refusal.code }, `refused ${what} of ${request.from}: ${refusal.message}`);
     }
     return BaristaError.of(refusal.code, refusal.message);
+  }
+
+  /** The error that refuses a sender with unrelated data, or null. */
+  unrelatedError(request: PullRequest | UpdateNotice): BaristaError | null {
+    const { unrelated } = this.#parts;
+    const isPartial = 'fresh' in request || request.ahead === true;
+    return isPartial ? unrelated.lastOf(request.from) : unrelated.check({ origin: request.from, seen: request.seen });
   }
 }

@@ -14,8 +14,10 @@ import type { BundleService, PeerConnection } from '../core/ports/connections.js
 import type { Replica } from '../core/replica/replica.js';
 import { BundleImportQueue, type BundleImportQueueParts } from './bundle-import-queue.js';
 import { ImportHandler } from './import-handler.js';
+import type { UnrelatedPeers } from './unrelated-peers.js';
 
 interface BundleHandlerParts<Op> extends BundleImportQueueParts<Op> {
+  readonly unrelated: UnrelatedPeers;
   readonly serve: (request: PullRequest, done: Done<PullBatch<Op>>) => void;
 }
 
@@ -63,6 +65,10 @@ export class BundleHandler<Op> implements BundleService<Op> {
     const wrong = checkOffer(offer, this.#parts.replica());
     if (wrong === 'nothing') return done(succeed(undefined));
     if (wrong !== null) return done(fail(wrong));
+    // A push is a sync, while the import of a file is an operator's request.
+    const unrelated =
+      offer.live === true ? this.#parts.unrelated.check({ origin: offer.from, seen: offer.seen }) : null;
+    if (unrelated !== null) return done(fail(unrelated));
     this.#queue.pull(offer, way, done);
   }
 

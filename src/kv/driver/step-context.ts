@@ -5,6 +5,7 @@ import type { CurrentCore } from './current-core.js';
 import type { Link } from './link/link.js';
 import type { FlushGate, Outage } from './loop/flush-gate.js';
 import type { MemoryReplicas } from './memory-replicas.js';
+import type { UnrelatedPeers } from './unrelated-peers.js';
 
 /** What a part of the driver needs to step the core, persist the step, and reach the neighbours. */
 export interface StepContext extends DriverContext {
@@ -12,5 +13,6 @@ export interface StepContext extends DriverContext {
   readonly outage: Outage;
   readonly gate: FlushGate;
   readonly memory: MemoryReplicas;
+  readonly unrelated: UnrelatedPeers;
   readonly links: ReadonlyMap<ReplicaId, Link<KvOperation>>;
 }

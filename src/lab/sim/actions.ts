@@ -167,6 +167,7 @@ const ACTIONS = {
   revert: { replica: REPLICA },
   clone: { replica: REPLICA, forMs: MS },
   twin: { replica: REPLICA, forMs: MS },
+  stray: { replica: REPLICA, forMs: MS },
   clock: { replica: REPLICA, skewMs: whole('SKEW_MS', -Number.MAX_SAFE_INTEGER) },
   keepClock: { replica: REPLICA },
   skip: { ms: MS },

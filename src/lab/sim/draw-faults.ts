@@ -103,6 +103,8 @@ class FaultDraw {
         return;
       case 'twin':
         return this.#add(at, { kind: 'twin', replica, forMs: this.#duration(60_000) });
+      case 'foreign-cluster':
+        return this.#add(at, { kind: 'stray', replica, forMs: this.#duration(120_000) });
       case 'wrong-start':
         return this.#add(at, {
           kind: 'misstart',

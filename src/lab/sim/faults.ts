@@ -117,6 +117,8 @@ export const FAULTS = {
   weekend: { inRun: 0.15, perHour: 2 },
   /** A replica returns from a partition, and is cut off again in the middle of a transfer, often until the end. */
   'cut-transfer': { inRun: 0.4, perHour: 8 },
+  /** A replica runs for a while in another cluster, which has the same name, IDs and addresses. */
+  'foreign-cluster': { inRun: 0, perHour: 8 },
 } as const satisfies Readonly<Record<string, Odds>>;
 
 export type FaultName = keyof typeof FAULTS;
@@ -155,3 +157,6 @@ export const UNDETECTED_FAULTS: ReadonlySet<FaultName> = new Set([
 
 /** The kinds that cut transfers, with a fifth sequence. */
 export const TRANSFER_FAULTS: ReadonlySet<FaultName> = new Set(['cut-transfer']);
+
+/** The kinds with another cluster, with a sixth sequence. */
+export const FOREIGN_FAULTS: ReadonlySet<FaultName> = new Set(['foreign-cluster']);

@@ -7,6 +7,7 @@ import {
   FAULT_NAMES,
   FAULTS,
   type FaultName,
+  FOREIGN_FAULTS,
   STORE_FAULTS,
   THINK_MS,
   TRANSFER_FAULTS,
@@ -66,6 +67,7 @@ const APART = 0xa9a27;
 const OPERATING = 0x09e2a7;
 const UNDETECTED = 0x07de7ec7;
 const TRANSFERS = 0x72a5fe2;
+const FOREIGN = 0xf02e19;
 const LULLS = 0x1d1e_77a3;
 const GROUPING = 0x6409;
 const DEVICES = 0xde71c;
@@ -135,7 +137,10 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
   const faults = draw(
     random,
     FAULT_NAMES.filter(
-      (name) => ![DRAWN_SEPARATELY, STORE_FAULTS, UNDETECTED_FAULTS, TRANSFER_FAULTS].some((it) => it.has(name)),
+      (name) =>
+        ![DRAWN_SEPARATELY, STORE_FAULTS, UNDETECTED_FAULTS, TRANSFER_FAULTS, FOREIGN_FAULTS].some((it) =>
+          it.has(name),
+        ),
     ),
     [],
   );
@@ -186,6 +191,7 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
   // The transfers of a run are small, so half of the runs lower the steps of milestones and of installations.
   const transferBytes = pickOf([null, null, 20_000, 0], transfers);
   const ofTransfers = isGroup ? [] : draw(transfers, [...TRANSFER_FAULTS], workload);
+  const foreign = isGroup ? [] : draw(seededRandom(seed ^ FOREIGN), [...FOREIGN_FAULTS], workload);
   const hasFaults = options.faults === 'all' || (options.faults !== 'none' && options.faults.length > 0);
   const ofDevices =
     devices.length === 0
@@ -200,7 +206,17 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
     ...world,
     ...(transferBytes === null ? {} : { transferBytes }),
     actions: inOrder(
-      [...requests, ...workload, ...faults, ...apart, ...ofStore, ...undetected, ...ofTransfers, ...ofDevices],
+      [
+        ...requests,
+        ...workload,
+        ...faults,
+        ...apart,
+        ...ofStore,
+        ...undetected,
+        ...ofTransfers,
+        ...foreign,
+        ...ofDevices,
+      ],
       durationMs,
     ),
   };

@@ -39,6 +39,7 @@ export function converge(world: World, plan: Plan, onEnd?: (hasAgreed: boolean) 
   const { scheduler, recorder } = world;
   world.links.calm();
   world.endDoubles();
+  for (const machine of world.machines.values()) world.bringBack(machine);
   for (const machine of world.machines.values()) healMachine(world, machine);
   for (const machine of world.machines.values()) world.startOnOwn(machine);
   for (const { host } of world.clients.values()) host.process.wake();

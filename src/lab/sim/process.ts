@@ -2,7 +2,7 @@ import type { Cancel, Clock, Timers } from '../../base/time.js';
 import type { Scheduler } from './scheduler.js';
 
 /** Wall-clock time at virtual time 0: 2000-01-01. */
-const EPOCH_MS = 946_684_800_000;
+export const EPOCH_MS = 946_684_800_000;
 
 /** A wall clock before this time counts as not set: five years before the world begins. */
 export const EARLIEST_MS = EPOCH_MS - 5 * 365 * 86_400_000;

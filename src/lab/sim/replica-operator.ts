@@ -1,5 +1,6 @@
 import type { BaristaError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
+import { namesForeign } from './foreign-cluster.js';
 import type { Recorder } from './recorder.js';
 import type { Scheduler } from './scheduler.js';
 import type { SimMachine } from './sim-machine.js';
@@ -35,7 +36,9 @@ export class ReplicaOperator {
 
   /** Handles an error that an operator would read in the log. */
   onLoggedError(machine: SimMachine, code: string, message: string): void {
-    if (!this.#parts.expected.has(code)) this.#parts.recorder.failed(`${machine.id} met ${code}: ${message}`);
+    // Related replicas must never refuse each other.
+    const isExpected = this.#parts.expected.has(code) || (code === 'ERR_CLUSTER_MISMATCH' && namesForeign(message));
+    if (!isExpected) this.#parts.recorder.failed(`${machine.id} met ${code}: ${message}`);
     // The replica logs the error before it is fenced, in the same step.
     this.#parts.scheduler.after(0, () => this.#handleFenced(machine));
   }

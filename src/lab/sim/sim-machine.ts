@@ -1,3 +1,4 @@
+import type { Address } from '../../base/address.js';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
 import { type Origin, originOf, type ReplicaId } from '../../base/ids.js';
@@ -112,6 +113,8 @@ export class SimMachine {
   protocol: number;
   /** True if it runs with `--max-drift off` from its next start on. */
   isUnlimited = false;
+  /** The cluster in which it runs instead of its own; null if there is none. */
+  visited: { detour(address: Address): Address; end(): void } | null = null;
   readonly #parts: SimMachineParts;
   readonly #isClone: boolean;
   #running: RunningParts | null = null;
@@ -257,12 +260,16 @@ export class SimMachine {
     return [...this.#peers.values()];
   }
 
+  #connect(address: Address): ReturnType<ReplicaHost['connect']> {
+    return this.host.connect(this.visited?.detour(address) ?? address);
+  }
+
   #linkKeeper(driver: Driver, process: SimProcess, log: Log): LinkKeeper {
     return new LinkKeeper(this.#named, {
       driver,
       cluster: this.#parts.terms.cluster,
       origin: () => this.origin,
-      reach: (address) => this.host.connect(address),
+      reach: (address) => this.#connect(address),
       reachedFrom: (_peer, done) => done(succeed(this.host.address)),
       store: {
         load: () => this.data.links,
@@ -327,7 +334,7 @@ export class SimMachine {
       openReplica: (peers) => this.#openReplica({ terms, storage, life, peers }),
       storage,
       dialer: {
-        dial: (_peer, address) => this.byzantine.falsifyRequests(this.host.connect(address), network.hostAt(address)),
+        dial: (_peer, address) => this.byzantine.falsifyRequests(this.#connect(address), network.hostAt(address)),
       },
       clock: process,
       timers: process,

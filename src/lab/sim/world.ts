@@ -1,4 +1,4 @@
-import type { ReplicaId } from '../../base/ids.js';
+import { type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { HEARTBEAT_MS } from '../../base/limits.js';
 import { pickOf, type Random, seededRandom } from '../../base/random.js';
 import { type ClusterTerms, PROTOCOL_VERSION } from '../../kv/core/messages/messages.js';
@@ -11,12 +11,14 @@ import { isDeviceAction } from './device/actions.js';
 import { Fleet } from './device/fleet.js';
 import { expectedCodes } from './expected-codes.js';
 import { ExpiryCheck } from './expiry-check.js';
+import { ForeignCluster } from './foreign-cluster.js';
 import { GroupObserver } from './group/observer.js';
 import { drawLimits, GroupOperator } from './group/operator.js';
 import { LinkFaults } from './link-faults.js';
 import { stateOf } from './machine-state.js';
 import { Network } from './network.js';
 import type { Plan } from './plan.js';
+import { EARLIEST_MS, EPOCH_MS } from './process.js';
 import { ProgressCheck } from './progress/check.js';
 import { Recorder } from './recorder.js';
 import { REPLICA_CALLS, type ReplicaHost, type ReplicaNetwork } from './replica-calls.js';
@@ -64,7 +66,7 @@ export class World {
   readonly #random: Random;
   readonly #terms: ClusterTerms;
   readonly #expiries: ExpiryCheck | null;
-  /** True if replicas maintain their links themselves. They must if hosts move or are hidden. */
+  /** True if replicas maintain their links themselves. They must if hosts move, are hidden or stray. */
   readonly #keepsLinks: boolean;
   readonly #lies = new WeakMap<object, string>();
   readonly #doubles = new Set<SimMachine>();
@@ -98,7 +100,7 @@ export class World {
     });
     const meetings = plan.actions.map(({ action }) => action).filter((action) => action.kind === 'meet');
     this.#unmade = new Set(meetings.map(({ from, to }) => nameLink(from, to)));
-    this.#keepsLinks = plan.actions.some(({ action }) => ['move', 'hide', 'nat'].includes(action.kind));
+    this.#keepsLinks = plan.actions.some(({ action }) => ['move', 'hide', 'nat', 'stray'].includes(action.kind));
     const { tieBreak, clock, retryWindowMs, history, antiEntropyMs, compactMs } = plan;
     const kept = history === 'whole' ? { history } : {};
     this.#terms = { protocol: PROTOCOL_VERSION, cluster: 'simulated', tieBreak, clock, retryWindowMs, ...kept };
@@ -387,7 +389,11 @@ export class World {
   #actOnMachine(machine: SimMachine, action: Extract<Action, { readonly replica: string }>): void {
     const { recorder } = this;
     if (machine.data.isAside && DATA_ACTIONS.has(action.kind)) return;
+    // A replica without its data could not tell the clusters apart.
+    if (DATA_ACTIONS.has(action.kind)) this.bringBack(machine);
     switch (action.kind) {
+      case 'stray':
+        return this.#stray(machine, action.forMs);
       case 'crash':
         if (!machine.isRunning) return;
         recorder.fault(action.how === 'kill' ? 'crash' : 'power');
@@ -455,6 +461,40 @@ export class World {
         machine.byzantine.until = this.scheduler.now + action.forMs;
         return;
     }
+  }
+
+  /** Restarts a machine in a foreign cluster. It must have synced with its peers, since a first meeting is allowed. */
+  #stray(machine: SimMachine, forMs: number): void {
+    const known = (machine.isSettled && machine.replica?.seen().sorted()) || [];
+    const peers = this.#linksOf(machine.id);
+    const hasMet = ({ name }: ReplicaHost): boolean =>
+      known.some(([origin, time]) => replicaIdOf(origin) === name && time > 0);
+    if (machine.visited !== null || machine.data.isAside || peers.length === 0 || !peers.every(hasMet)) return;
+
+    this.recorder.fault('stray');
+    this.end(machine, 'kill');
+    const visited = new ForeignCluster(machine, peers, {
+      network: this.network,
+      terms: { ...this.#terms, protocol: machine.protocol },
+      settings: this.settings,
+      name: `foreign-${this.recorder.faults.get('stray')}`,
+      createdAt: pickOf([EARLIEST_MS, EPOCH_MS + this.scheduler.now], this.#random),
+      refusesUnrelated: this.#random.below(2) === 0,
+    });
+    machine.visited = visited;
+    this.start(machine);
+    this.scheduler.after(forMs, () => machine.visited === visited && this.bringBack(machine));
+  }
+
+  /** Ends a machine's visit to a foreign cluster, if there is one. */
+  bringBack(machine: SimMachine): void {
+    const { visited, isRunning } = machine;
+    if (visited === null) return;
+    visited.end();
+    machine.visited = null;
+    if (!isRunning) return;
+    this.end(machine, 'kill');
+    this.start(machine);
   }
 
   #misstart(machine: SimMachine, forMs: number): void {

@@ -38,6 +38,8 @@ export interface DiscoveryLinks {
   readonly isCopy?: boolean;
   /** See `Driver.knows`. */
   knows(origin: Origin): boolean;
+  /** Returns why the peer's data must not mix with this replica's; null if it may. */
+  refusalOf(theirs: Status): BaristaError | null;
   /** Links the peer, or changes the address of its link. */
   add(request: LinkRequest, done: Done<void>): void;
 }
@@ -190,6 +192,8 @@ export class Candidates {
         'ERR_NOT_LINKED',
         `replica ${own} is a copy under a new ID, so an operator must name its first peer`,
       );
+    const refusal = links.refusalOf(theirs);
+    if (refusal !== null) throw refusal;
     const others = theirs.links.filter(({ peer }) => peer !== own && !retired.has(peer));
     const isFull = links.to(id) === undefined && links.count() >= DISCOVERY_LINKS_MAX;
     const isTheirsFull = others.length >= DISCOVERY_LINKS_MAX && !theirs.links.some(({ peer }) => peer === own);

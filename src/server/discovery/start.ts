@@ -1,6 +1,8 @@
 import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
-import type { ReplicaId } from '../../base/ids.js';
+import { type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { retiredPeersOf } from '../../kv/core/membership/retired-peers.js';
+import type { Status } from '../../kv/core/messages/admin.js';
 import type { Driver } from '../../kv/driver/driver.js';
 import type { LinkKeeper } from '../../kv/driver/link-keeper.js';
 import { reachedFrom } from '../reached-from.js';
@@ -37,6 +39,20 @@ export function checkDiscovery({ id, cluster, listen, tls }: Checked): void {
   }
 }
 
+/**
+ * Refuses a replica that has never synced with this one, if either has retired a member of the other. A site that
+ * `barista hub restore` has made has retired the lost replicas, and they may still be running.
+ */
+function splitError(driver: Driver, theirs: Status): BaristaError | null {
+  if (driver.knows(theirs.origin) || theirs.seen.has(driver.feeds.core.origin)) return null;
+  const retired = retiredPeersOf(theirs);
+  const ids = theirs.seen.sorted().map(([origin]) => replicaIdOf(origin));
+  const disputed = ids.find((id) => (retired.has(id) ? driver.hasMember(id) : driver.isRetired(id)));
+  if (disputed === undefined) return null;
+  const message = `only one of the two has retired replica ${disputed}, as after \`barista hub restore\`. To merge them, run barista link`;
+  return new BaristaError('ERR_NOT_LINKED', message);
+}
+
 /** Starts discovery for a replica that listens on `listening`. */
 export function startDiscovery(listening: Address, { driver, keeper, isRevoked, ...parts }: ReplicaParts): Discovery {
   const links: DiscoveryLinks = {
@@ -50,6 +66,7 @@ export function startDiscovery(listening: Address, { driver, keeper, isRevoked, 
     isExcluded: (peer) => keeper.isUnlinked(peer) || driver.isRetired(peer) || isRevoked(peer),
     isCopy: keeper.isCopy,
     knows: (origin) => driver.knows(origin),
+    refusalOf: (theirs) => driver.unrelated.check(theirs) ?? splitError(driver, theirs),
     add: (request, done) => keeper.linkDiscovered(request, done),
   };
   // An advertised address is for peers elsewhere, such as beyond a forwarded port.

@@ -2,6 +2,7 @@ import { crc32 } from 'node:zlib';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { succeed } from '../../../src/base/outcome.js';
 import { Replica } from '../../../src/kv/core/replica/replica.js';
+import { UnrelatedPeers } from '../../../src/kv/driver/unrelated-peers.js';
 import { DurableStorage } from '../../../src/kv/storage/durable.js';
 import { FAULT_NAMES, FAULTS, type FaultName } from '../../../src/lab/sim/faults.js';
 import { type GenerateOptions, generatePlan } from '../../../src/lab/sim/generate.js';
@@ -133,6 +134,7 @@ const EFFECTS: Readonly<Record<FaultName, readonly string[]>> = {
   'clock-resumed': ['clock', 'crash'],
   weekend: ['skip', 'crash'],
   'cut-transfer': ['cut-transfer'],
+  'foreign-cluster': ['stray', 'ERR_CLUSTER_MISMATCH'],
 };
 
 describe('faults take effect, and do no harm', () => {
@@ -158,6 +160,26 @@ describe('faults take effect, and do no harm', () => {
       }
     }
     expect([...expected]).toEqual([]);
+  });
+});
+
+describe('a foreign cluster', () => {
+  const faults: FaultName[] = ['foreign-cluster', 'restore', 'retire', 'retired-return', 'clock-step', 'clocks-wrong'];
+
+  afterEach(() => vi.restoreAllMocks());
+
+  test('exchanges nothing with a replica that strays into it, and related replicas refuse nothing', () => {
+    let strays = 0;
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS || strays === 0; seed++) {
+      const { failures, faults: effects } = run(seed, { faults });
+      expect({ seed, failures }).toEqual({ seed, failures: [] });
+      strays += effects.get('stray') ?? 0;
+    }
+  }, 600_000);
+
+  test('is found if replicas recognize it only by name', () => {
+    vi.spyOn(UnrelatedPeers.prototype, 'check').mockReturnValue(null);
+    expect(search(20, { faults: ['foreign-cluster'] })).toContain('foreign');
   });
 });
 

@@ -29,6 +29,7 @@ function lan(machines = {}) {
     to: (peer) => world.links.get(peer),
     isExcluded: () => false,
     knows: () => false,
+    refusalOf: ({ origin }) => (origin === 'foreign#1' ? new BaristaError('ERR_CLUSTER_MISMATCH', 'unrelated') : null),
     add({ peer, address }, done) {
       world.links.set(peer, { address, isFailing: false });
       done(succeed(undefined));
@@ -55,6 +56,13 @@ test('of 100 tills, 32 are linked, and the status says why no more are', async (
   await settle();
   expect(world.links.size).toBe(32);
   expect(world.candidates.notices).toEqual([expect.stringContaining('32 links')]);
+});
+
+test('a replica with unrelated data is neither linked nor asked for a link', async () => {
+  const world = lan({ h: { id: 'foreign' } });
+  world.hear('foreign', 'h');
+  await settle();
+  expect([world.probes, world.links.size, world.askedBack]).toEqual([['foreign@h'], 0, []]);
 });
 
 test('a replica that has 32 links is not asked for another', async () => {

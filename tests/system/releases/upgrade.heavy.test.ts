@@ -263,3 +263,29 @@ test.runIf(MISSING === null).each([
   await hub.has(values);
   await expect.poll(() => hub.run('status --behind 1m').then(() => 'caught up')).toBe('caught up');
 });
+
+test.each([
+  ['till', 'old', 'now'],
+  ['depot', 'now', 'old'],
+])('two shops with the same IDs do not mix if the %s runs the last release', async (_, ofTill, ofDepot) => {
+  const shops = openMixed();
+  const { old } = shops;
+  const port = await old.portOf('depot');
+  const start = async (release, shop, id) => {
+    const where = id === 'depot' ? `--port ${port}` : `--port 0 --peer depot=127.0.0.1:${port}`;
+    const server = await release.serve(`server --id ${id} --data-dir ${shop}-${id} --anti-entropy 300ms ${where}`);
+    return { ...server, run: (line) => release.run(`${line} --at ${server.at} --timeout 60s`) };
+  };
+  for (const shop of ['bern', 'oslo']) {
+    const [depot, till] = [await start(old, shop, 'depot'), await start(old, shop, 'till')];
+    await till.run(`put ${shop} x`);
+    await expect.poll(() => depot.run('keys'), { timeout: 60_000 }).toContain(shop);
+    for (const one of [till, depot]) await one.stop();
+  }
+
+  const [depot, till] = [await start(shops[ofDepot], 'bern', 'depot'), await start(shops[ofTill], 'oslo', 'till')];
+  const upgraded = ofTill === 'now' ? till : depot;
+  await expect.poll(() => upgraded.run('status'), { timeout: 60_000 }).toContain('unrelated data');
+  await pause(8_000);
+  expect([(await till.run('keys')).trim(), (await depot.run('keys')).trim()]).toEqual(['oslo', 'bern']);
+});

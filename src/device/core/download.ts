@@ -17,7 +17,7 @@ import { isUnder, outermost, withDigest } from '../protocol/values.js';
 import { type Ranges, rangesOf } from './comparison.js';
 import { countsOf, entriesNotHeld, fillingOf, isHeld, nextFilling } from './filling.js';
 import type { Update } from './journal.js';
-import { type Bookmark, type Meta, withRefusals } from './meta.js';
+import { type Bookmark, type Meta, withRefusals, withServer } from './meta.js';
 import { byKey, isEntry, lastingDigest, merged, positionOf, sizeOf } from './pages.js';
 import { listedLosses, problemChanges, problemsOfState } from './state-problems.js';
 import type { Store } from './store.js';
@@ -252,13 +252,13 @@ export class Download {
   }
 
   /** Stores the complete state, together with `more`. False if the pages no longer apply, or `more` returns null. */
-  *finish(welcome: Welcome, end: StateEnd, more: () => Partial<Meta> | null): Task<boolean> {
+  *finish(welcome: Welcome, server: string, end: StateEnd, more: () => Partial<Meta> | null): Task<boolean> {
     let next: Partial<Meta> | null = null;
     let isStored: boolean;
     try {
       isStored = yield* this.#store.update(() => {
         next = this.isCurrent ? more() : null;
-        return next && this.#updateOf(welcome, end, next);
+        return next && this.#updateOf(welcome, server, end, next);
       });
     } catch (thrown) {
       // The storage may have room for only one copy of the keys.
@@ -275,7 +275,7 @@ export class Download {
     return true;
   }
 
-  #updateOf(welcome: Welcome, end: StateEnd, more: Partial<Meta>): Update | null {
+  #updateOf(welcome: Welcome, server: string, end: StateEnd, more: Partial<Meta>): Update | null {
     const store = this.#store;
     const { meta, outbox } = store;
     const { cursor, mark, time, ahead, droppable = time } = end;
@@ -284,7 +284,7 @@ export class Download {
     const filling = nextFilling(meta, more.version as string, [...this.#filling], this.#changes.values());
     const added = problemsOfState(store, welcome, end, this.#lost).filter(({ id }) => !store.problems.has(id));
     const { problems, dismissed } = problemChanges(store, added, this.#ends);
-    const facts = { cluster, loaded, denied, mark: mark.number, tag: mark.tag };
+    const facts = { cluster, servers: withServer(meta, server), loaded, denied, mark: mark.number, tag: mark.tag };
     const before = [pick(meta, facts), meta.cursor?.seen, meta.filling?.prefixes];
     const isSame = JSON.stringify([facts, cursor.seen, filling?.prefixes]) === JSON.stringify(before);
     // A stored state gets a new version, which makes every other tab that syncs reconnect and store a state of its own. If

@@ -8,6 +8,8 @@ import { isUnder } from '../protocol/values.js';
 /** The version of the journal and outbox records. The next commit upgrades a storage of version 1 (editions.ts). */
 export const FORMAT = 2;
 
+const SERVERS_MAX = 32;
+
 type NumberRange = readonly [first: number, last: number];
 
 /** The new prefixes of which the state `version` has a part, and how much of them has arrived (filling.ts). */
@@ -39,6 +41,8 @@ export interface Meta {
   /** How often the device has stopped trusting a mark. */
   readonly renewals: number;
   readonly cluster: string | null;
+  /** The last addresses at which a state was stored, oldest first. Absent: none, or release 0.8.0 has stored them all. */
+  readonly servers?: readonly string[];
   /** Least recently requested first. */
   readonly follow: readonly string[];
   /** The followed prefixes that a call has added, and not only the option `follow`. */
@@ -81,6 +85,11 @@ export interface Meta {
   readonly ahead: number;
   /** The last `StateEnd.droppable`. Absent: `contact`. */
   readonly droppable?: number;
+}
+
+/** Adds the address of a server to `Meta.servers`. */
+export function withServer({ servers = [] }: Meta, server: string): readonly string[] {
+  return servers.includes(server) ? servers : [...servers, server].slice(-SERVERS_MAX);
 }
 
 export function randomHex(random: Random, digits: number): string {

@@ -108,7 +108,11 @@ export function toWireError({ code, message }: WireError): WireError {
   return { code, message };
 }
 
+const UNRELATED_ADVICE =
+  "The device keeps its writes. Correct the server's address, or open the device under another name. In a program, --web-rewind is the web option rewind: true.";
+
 export function fromWireError({ code, message }: WireError): BaristaError {
+  if (code === 'ERR_CLUSTER_MISMATCH') return BaristaError.of(code, message, { advice: UNRELATED_ADVICE });
   const details = code === 'ERR_DENIED' ? { advice: "Check the user's token, and the rules of the web port." } : {};
   return BaristaError.of(/^ERR_[A-Z_]+$/.test(code) ? (code as ErrorCode) : 'ERR_INTERNAL', message, details);
 }
@@ -130,4 +134,10 @@ export function outermost(prefixes: readonly string[]): readonly string[] {
   const kept: string[] = [];
   for (const prefix of [...prefixes].sort(compareKeys)) if (!isUnder(kept.slice(-1), prefix)) kept.push(prefix);
   return kept;
+}
+
+/** The remedy is a part of the message, because an error on the wire has no advice. */
+export function unrelatedError(why: string): BaristaError {
+  const message = `${why}. To take the device's writes, start the server with --web-rewind`;
+  return new BaristaError('ERR_CLUSTER_MISMATCH', message, { advice: UNRELATED_ADVICE });
 }

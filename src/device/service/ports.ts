@@ -40,6 +40,8 @@ export interface DeviceServiceOptions<G extends Grant> {
   readonly validate?: ((parts: readonly BatchPart<KvOperation>[], grant: G, done: Done<void>) => void) | undefined;
   /** False to refuse the writes that devices send again after a restore. Default: true. */
   readonly resend?: boolean | undefined;
+  /** True if the replica keeps its data only in memory. */
+  readonly isInMemory?: boolean | undefined;
 }
 
 /** Totals since the start, for metrics. */

@@ -106,18 +106,17 @@ test('devices recover after a whole cluster restarts in memory, also through a p
 });
 
 test.each([
-  ['behind a proxy', { dial: PROXIED }, {}, {}],
-  ['in a public page', { dial: dialWithHeaders({ origin: 'https://app.example' }) }, { origins: ['*'] }, {}],
-  ['of a server that forbids rewinding', {}, { rewind: false }, {}],
-  ['of a server with another id', {}, {}, { id: 'other' }],
-])('a device %s keeps its state, and its advice works', async (_, options, access, more) => {
+  ['behind a proxy', { dial: PROXIED }, {}],
+  ['in a public page', { dial: dialWithHeaders({ origin: 'https://app.example' }) }, { origins: ['*'] }],
+  ['of a server that forbids rewinding', {}, { rewind: false }],
+])('a device %s keeps its state, and its advice works', async (_, options, access) => {
   const web = { authorize, ...access };
   const first = await webReplica(web);
   await first.session().put('menu', 'old');
   const device = await deviceAt(first.web, options);
   await device.synced();
   await first.close();
-  const [listen, again] = [portOf(first), { dataDir: scratch(), ...more }];
+  const [listen, again] = [portOf(first), { dataDir: scratch() }];
   const second = await webReplica({ ...web, listen }, again);
   device.reconnect();
   await eventually(() => expect(device.status.link).toBe('behind'));

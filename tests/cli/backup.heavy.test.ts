@@ -106,7 +106,8 @@ test('in a folder, backups get a name each, and old ones of the same replica are
   const hub = await open('a/b ü');
   const others = ['notes', 'shop-a_2Fb_20_C3_BC-x-20200101T000000Z.backup', 'shop-other-20200101T000000Z.backup'];
   const old = ['20200101T000000Z', '20200102T000000Z'].map((time) => `shop-a_2Fb_20_C3_BC-${time}.backup`);
-  for (const name of [...others, ...old]) writeFileSync(join(folder, name), '');
+  for (const name of others) writeFileSync(join(folder, name), '');
+  for (const name of old) await runHere(['backup', join(folder, name), '--at', hub.at]);
   const left = join(folder, 'x.backup.12.unfinished');
   writeFileSync(left, '');
   utimesSync(left, 1_000, 1_000);

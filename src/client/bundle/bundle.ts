@@ -9,7 +9,15 @@ import { areOneBatch } from '../../kv/core/model/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { Codec } from '../../rpc/codec.js';
 import { bundleEnd, bundleHead, bundlePart, decoded, type FileHead } from '../../rpc/kv/bundle-codec.js';
-import { type BlockKind, type BlockPosition, type BundleBytes, damaged, readBlock, readStart } from './format.js';
+import {
+  type BlockKind,
+  type BlockPosition,
+  type BundleBytes,
+  damaged,
+  findEnd,
+  readBlock,
+  readStart,
+} from './format.js';
 import { type Section, SectionIndex } from './section-index.js';
 
 export type Part = BundlePart<KvOperation>;
@@ -52,6 +60,14 @@ export function openBundle(bytes: BundleBytes, done: Done<Bundle>): void {
       new Validation(bytes, head, firstPart, done).validateFrom(firstPart);
     });
   });
+}
+
+/** Reads only the end block of a bundle. Its parts are not validated. */
+export async function readEnd(bytes: BundleBytes): Promise<BundleEnd> {
+  const start = await promised<BlockPosition>((done) => readStart(bytes, done));
+  const last = await promised<BlockPosition>((done) => findEnd(bytes, start, done));
+  return (await promised<{ readonly value: BundleEnd }>((done) => readStruct(bytes, last, 'end', bundleEnd, done)))
+    .value;
 }
 
 /**

@@ -9,7 +9,7 @@ import type { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Signer, SignerName } from '../../net/tls/signer.js';
 import { describePath, finalPathOf, isStream } from '../files/paths.js';
 import { OutputStream, openSpool, readStream, spoolError } from '../files/streams.js';
-import { type Bundle, openBundle } from './bundle.js';
+import { type Bundle, openBundle, readEnd } from './bundle.js';
 import { type BundleSink, type BundleSource, type ExportResult, exportBundle } from './export.js';
 import { type BundleBytes, readStart } from './format.js';
 import { type BundleTarget, importBundle } from './import.js';
@@ -178,6 +178,19 @@ function withTrustedBundle<T>(
  */
 export function inspectBundleIn(path: string, done: Done<CheckedBundle>, reading: BundleReadOptions = {}): void {
   withBundle(path, reading, done, (bundle, end) => end(succeed(bundle)));
+}
+
+/** Returns the version vector of the bundle in a regular file, and reads none of its data. */
+export async function vectorIn(path: string, { passphrase = null }: BundleReadOptions): Promise<VersionVector> {
+  const handle = await open(path, 'r');
+  try {
+    const file = new FileBytes(handle.fd, (await handle.stat()).size, (thrown) =>
+      fileError('ERR_BUNDLE', thrown, 'read', path),
+    );
+    return (await readEnd(await promised<BundleBytes>((done) => unsealed(file, passphrase, done)))).seen;
+  } finally {
+    await handle.close();
+  }
 }
 
 function withBundle<T>(

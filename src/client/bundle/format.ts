@@ -117,6 +117,21 @@ export function readBlock(bytes: BundleBytes, position: BlockPosition, done: Don
   });
 }
 
+/** Finds the end block by the headers of the blocks, without reading their content. */
+export function findEnd(bytes: BundleBytes, position: BlockPosition, done: Done<BlockPosition>): void {
+  const { at } = position;
+  if (at + HEAD_BYTES > bytes.size) return done(fail(damaged(at, 'it is truncated')));
+  bytes.read(at, HEAD_BYTES, (head) => {
+    if (!head.ok) return done(head);
+    const kind = KINDS[head.value.readUInt8(0) - 1];
+    if (kind === undefined) return done(fail(damaged(at, 'the block header is invalid')));
+    if (kind === 'end') return done(succeed(position));
+    const next = { at: at + HEAD_BYTES + head.value.readUInt32BE(1), checksum: head.value.readUInt32BE(SUMMED_BYTES) };
+    // A chunk in memory is read synchronously, and a bundle may have more blocks than the stack has frames.
+    queueMicrotask(() => findEnd(bytes, next, done));
+  });
+}
+
 function notABundle(message: string): BaristaError {
   return new BaristaError('ERR_BUNDLE', message, {
     advice: 'Specify a file created by `barista backup` or `barista export`. For CSV or JSON, use `barista load`.',

@@ -15,7 +15,7 @@ import {
 import { HELD_KEYS, unwrappedKeyOf } from './held-rows.js';
 import { FEEDS_PER_SITE_MAX, PREFIXES_PER_SITE_MAX } from './limits.js';
 import { tombstoneOf } from './site/state-codec.js';
-import { hashOfToken, newToken } from './worker/credentials.js';
+import { dropRecords, hashOfToken, newToken, nextGeneration } from './worker/tokens.js';
 
 /** How often `resetSite` tries to get between two pages of a busy site. */
 const RESET_ATTEMPTS_MAX = 20;
@@ -49,18 +49,19 @@ export async function addSite(engine: Engine, name: string, changes: SiteChanges
     const advice = 'Nothing was changed. To change it, pass --feeds, --prefixes, --archive, --site-ca or --new-token.';
     throw new BaristaError('ERR_HUB', `site ${name} is already registered`, { advice });
   }
-  const token = isTokenNew || (before === null && authority === undefined) ? newToken() : null;
+  const tokenGeneration = before === null || isTokenNew ? nextGeneration(before, Date.now()) : before.tokenGeneration;
+  const hasToken = isTokenNew || (before === null && authority === undefined);
+  const token = hasToken ? newToken(await engine.tokenKey(), name, tokenGeneration) : null;
   await engine.register(name, {
     feeds: feeds ?? before?.feeds ?? [DEFAULT_FEED],
     tokenHash: token === null ? (before?.tokenHash ?? null) : hashOfToken(token),
+    tokenGeneration,
     authority: authority ?? before?.authority ?? null,
     prefixes: prefixes?.includes('') === true ? null : (prefixes ?? before?.prefixes ?? null),
     archive,
   });
-  // Without a CA the hub cannot verify records, so a thief of the token may have planted some. The members send theirs again.
   const isTrustNew = authority !== undefined || (isTokenNew && before?.authority === null);
-  if (isTrustNew && before?.revocations != null)
-    await engine.saveRevocations(name, { ...before.revocations, records: [] });
+  if (isTrustNew && before !== null) await dropRecords(engine, before);
   return token;
 }
 
@@ -75,7 +76,9 @@ export async function siteNamed(engine: Engine, name: string): Promise<Site> {
 
 /** Rejects the site's token and certificates. */
 export async function revokeSite(engine: Engine, name: string): Promise<void> {
-  await engine.register(name, { ...(await siteNamed(engine, name)), tokenHash: null, authority: null });
+  const site = await siteNamed(engine, name);
+  const tokenGeneration = nextGeneration(site, Date.now());
+  await engine.register(name, { ...site, tokenHash: null, tokenGeneration, authority: null });
 }
 
 /** Renames a site with all its rows, or finishes such a rename. Its replicas keep their cluster name and credentials. */

@@ -109,6 +109,8 @@ export interface Registration {
   readonly feeds: readonly string[];
   /** The SHA-256 of the site's token, in hexadecimal; null if it has none. */
   readonly tokenHash: string | null;
+  /** Increases when the token is replaced or revoked. */
+  readonly tokenGeneration: number;
   /** The CA certificates of the site's replicas, in PEM; null if certificates are not accepted. */
   readonly authority: string | null;
   /** The prefixes of the keys that the site sends; null for all keys. */
@@ -145,7 +147,7 @@ export interface KeyCount {
 
 /** What a site has told the hub about its revoked replicas. */
 export interface Revocations {
-  /** The records that the site's CA has signed about them. */
+  /** The records that the site's CA has signed about them, and about its restricted replicas. */
   readonly records: readonly string[];
   /**
    * The origins of these replicas, each with the accept time up to which the site takes its writes, and that up to which
@@ -154,7 +156,10 @@ export interface Revocations {
   readonly barred: readonly (readonly [origin: string, upTo: number, rejectedUpTo?: number])[];
 }
 
-export interface Credentials extends Pick<Registration, 'tokenHash' | 'authority'> {
+/** The writes of each origin after one accept time, and up to another. */
+export type StampRanges = readonly (readonly [origin: string, after: number, upTo?: number])[];
+
+export interface Credentials extends Pick<Registration, 'tokenHash' | 'tokenGeneration' | 'authority'> {
   readonly name: string;
   /** The time of the last registration, in Unix milliseconds of the engine; 0 if that is unknown. */
   readonly registeredAt: number;
@@ -189,6 +194,8 @@ export interface Engine {
   probe(): Promise<void>;
   /** Adds a site and its feeds, or replaces its registration. */
   register(site: string, registration: NewRegistration): Promise<void>;
+  /** The secret with which the hub authenticates its tokens. It never changes. */
+  tokenKey(): Promise<string>;
   saveRevocations(site: string, revocations: Revocations): Promise<void>;
   site(site: string): Promise<Site | null>;
   sites(): Promise<readonly Site[]>;
@@ -234,13 +241,15 @@ export interface Engine {
   retryArchive(site: string, after: string): Promise<string | null>;
   /** Tries again to store some rows of any site that were only locked. */
   retryLocked(): Promise<void>;
+  /** Removes some of the displaced values that are too old. True if more may remain. */
+  pruneDisplaced(): Promise<boolean>;
   /**
    * Removes obsolete rows among the next keys after `after`. A removal that the engine rejects is set aside. Returns where
    * to continue; null at the end.
    */
   sweep(site: string, after: string): Promise<string | null>;
   /**
-   * Removes the values, the state and the archive of a key. A record without a value keeps `isAtSite` for the next call. If
+   * Removes the values, the state, the archive and the displaced values of a key. A record without a value keeps `isAtSite` for the next call. If
    * the site no longer has the key, that record is `tombstone`, provided that the key still has its stamp.
    */
   erase(site: string, key: string, tombstone?: Tombstone): Promise<Erased>;
@@ -254,6 +263,10 @@ export interface Engine {
     after: string,
   ): Promise<{ readonly keys: readonly KeyCount[]; readonly next: string | null }>;
   get(site: string, key: string): Promise<Row | null>;
+  /** For how many milliseconds the key has had its present row; null if it has none, or that is unknown. */
+  ageOf(site: string, key: string): Promise<number | null>;
+  /** The last value of a key from outside the ranges that a write within them has replaced or deleted, with its state. */
+  displaced(site: string, key: string, ranges: StampRanges): Promise<Row | null>;
   /** The value of a key that was archived last, apart from rejected ones. */
   lastArchived(site: string, key: string): Promise<Row | null>;
   /** Returns a page of the rows that follow the key `after`, in an order of the engine. '' precedes all keys. */
@@ -277,7 +290,7 @@ export interface Engine {
 
 /** Workers refuse another version. A revision only adds to the schema, so workers of earlier ones keep running. */
 export const SCHEMA_VERSION = 1;
-export const SCHEMA_REVISION = 5;
+export const SCHEMA_REVISION = 6;
 
 /** Two states of a key include the same writes if they share this many leading bytes. */
 export const STATE_HEAD_BYTES = 11;

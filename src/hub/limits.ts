@@ -40,6 +40,13 @@ export const STATE_BYTES_MAX = 4 * MIB;
 /** How long a site keeps an expired value that the hub lacks. */
 export const EXPIRED_KEPT_MS = 30 * 86_400_000;
 
+/** How long the hub keeps a value that was replaced or deleted, and how many replaced ones of a key in one hour. */
+export const DISPLACED_KEPT_MS = 30 * 86_400_000;
+export const DISPLACED_HOURLY_MAX = 8;
+
+/** By default, a site drops a value once the hub has had it for this long. A backup of the hub then has it too. */
+export const DROP_AGE_MS_DEFAULT = 7 * 86_400_000;
+
 /** The number of replicas of one site that the status lists. The one with the oldest contact is dropped first. */
 export const REPLICAS_PER_SITE_MAX = 64;
 
@@ -47,7 +54,7 @@ export const REPLICAS_PER_SITE_MAX = 64;
 export const UNKNOWN_SITES_MAX = 100;
 export const UNKNOWN_SITE_NOTED_MS = 60_000;
 
-/** The size of the records about a site's revoked replicas. Beyond it, the hub drops the oldest. */
+/** The size of the records about a site's revoked and restricted replicas. Beyond it, the hub drops the oldest. */
 export const REVOCATION_BYTES_MAX = 512 * KIB;
 
 /** The number of times at which the hub remembers what it had of a replica. Older ones lie further apart. */

@@ -71,7 +71,7 @@ export interface EmbeddedReplica extends LocalSessions, Bundles, AsyncDisposable
   /** Does the same for the link to the hub. Requires `hub`. */
   throttleHub(options: ThrottleOptions): Promise<void>;
   /**
-   * Deletes the keys of a range whose present values the hub has and archives, like `barista drop`. Requires `hub`.
+   * Deletes the keys of a range whose present values the hub has had for a week, like `barista drop`. Requires `hub`.
    * Rejects if the hub is unreachable, or with ERR_HUB if it does not archive a key. It is safe to call it again.
    */
   dropArchived(options: DropOptions): Promise<Dropped>;
@@ -223,7 +223,11 @@ class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
   }
 
   async dropArchived(options: DropOptions): Promise<Dropped> {
-    checkOptions<DropOptions>(options, { prefix: true, before: true, dryRun: true, attachments: true }, 'dropArchived');
+    checkOptions<DropOptions>(
+      options,
+      { prefix: true, before: true, dryRun: true, attachments: true, minAgeMs: true },
+      'dropArchived',
+    );
     const { checkRange, dropArchived } = await import('./drop-archived.js');
     checkRange(options);
     const hub = this.#replica.openHubLink?.();

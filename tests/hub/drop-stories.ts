@@ -2,6 +2,7 @@ import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
+import { addSite, revokeSite } from '../../src/hub/admin.js';
 import { CLI } from '../support/barista.js';
 import { Chain, compactAll, lowerLimits, untilHas, writeMany } from './chain.js';
 import type { HeadOffice } from './head-office.js';
@@ -15,13 +16,15 @@ function runAt(till, ...words: string[]) {
   return execa(process.execPath, [CLI, ...words, '--at', at, '--timeout', '60s'], { reject: false });
 }
 
-/** Runs `barista drop` for the sales, without credentials for the hub. */
+/** Runs `barista drop` for the sales, however new they are, without credentials for the hub. */
 export function dropAt(till, ...more: string[]) {
   return runAt(
     till,
     'drop',
     '--prefix',
     'sale/',
+    '--min-age',
+    '0s',
     ...(more.includes('--before') ? [] : ['--before', 'sale/z']),
     ...more,
   );
@@ -41,6 +44,52 @@ export function runDropStories(office: HeadOffice): void {
     await chain.untilSent(till);
     return { chain, url: chain.url, path, start, till };
   }
+
+  test('a sale stays at the shop until the hub has had it for a week, so a restore of the hub loses none', async () => {
+    const { chain, url, till } = await newShop();
+    await office.age(url, 'values', 8);
+    const restore = await office.backUp(chain);
+    await till.session.put('sale/3', cents(400));
+    await chain.untilSent(till);
+    await office.age(url, 'values', 6);
+
+    const { exitCode, stdout, stderr } = await runAt(till, 'drop', '--prefix', 'sale/', '--before', 'sale/z');
+    expect([exitCode, stdout]).toEqual([1, 'dropped 2\nkept 1\nyoung 1']);
+    expect(stderr).toContain('--min-age');
+    await chain.untilSent(till);
+    await restore();
+    await chain.untilHubHas('shop', { 'sale/3': cents(400) });
+    expect(await office.takings(url)).toBe(700);
+    expect((await dropAt(till)).stdout).toBe('dropped 1\nkept 0');
+  });
+
+  test('a restored hub accepts the tokens that it has lost, and then refuses the earlier ones', async () => {
+    const { chain, path, till } = await newShop();
+    await till.stop();
+    const restore = await office.backUp(chain);
+    const tokens = [chain.tokens.get('shop')];
+    for (let left = 2; left > 0; left--) tokens.push(await addSite(chain.engine, 'shop', { isTokenNew: true }));
+    const other = await addSite(chain.engine, 'other');
+    chain.worker.close();
+    await restore();
+    await chain.add('shop', { feeds: ['all', 'north'] });
+    chain.worker = await chain.startWorker();
+    const outcomeOf = async (token) => {
+      const { uplink, stop } = await chain.replica('shop', 'till', { dataDir: path('till'), hub: { token } });
+      await until('the hub has answered', () => uplink.state.contactAt !== null || uplink.state.error !== null);
+      const { error } = uplink.state;
+      await stop();
+      return error?.code ?? 'ok';
+    };
+
+    const forged = tokens[2].slice(0, -1) + (tokens[2].endsWith('A') ? 'B' : 'A');
+    const outcomes = [];
+    for (const token of [other, forged, tokens[1], tokens[0], tokens[2], tokens[1]])
+      outcomes.push(await outcomeOf(token));
+    expect(outcomes).toEqual(['ERR_DENIED', 'ERR_DENIED', 'ok', 'ERR_DENIED', 'ok', 'ERR_DENIED']);
+    await revokeSite(chain.engine, 'shop');
+    expect(await outcomeOf(tokens[2])).toBe('ERR_DENIED');
+  });
 
   test('takings count a dropped sale, and no cancelled one', async () => {
     const { chain, url, till } = await newShop();
@@ -140,7 +189,7 @@ export function runDropStories(office: HeadOffice): void {
     await restore();
     await chain.untilHubHas('shop', {});
     expect((await office.archive(url)).filter((it) => it.endsWith('deleted true'))).toHaveLength(42);
-    expect(await office.dump(url)).not.toContain('personal');
+    expect(await office.dump(url, 'displaced')).not.toContain('personal');
   });
 
   test.each([[['states']], [['states', 'archive']]] as const)(

@@ -145,7 +145,7 @@ export function runEngineConformance(database) {
     const site = await newSite();
     await commit(site, [row('a', '1')]);
     await engine.init();
-    expect([await engine.version(), await contentOf(site)]).toEqual([{ version: 1, revision: 5 }, { a: '1' }]);
+    expect([await engine.version(), await contentOf(site)]).toEqual([{ version: 1, revision: 6 }, { a: '1' }]);
   });
 
   const archiveOf = async (site) =>

@@ -20,10 +20,12 @@ export interface HeadOffice {
   watchDeletes(url: string): Promise<() => Promise<readonly string[]>>;
   /** Removes the sales from a table, or the records of their deletes. */
   prune(url: string, table: Table): Promise<unknown>;
+  /** Makes the values, or the displaced ones, older by so many days. */
+  age(url: string, table: 'values' | 'displaced', days: number): Promise<unknown>;
   /** Returns the function that restores the backup. */
   backUp(chain): Promise<() => Promise<unknown>>;
   /** The content of the tables with values, as text. */
-  dump(url: string): Promise<string>;
+  dump(url: string, except?: 'displaced'): Promise<string>;
 }
 
 export const deletesAmong = (changes): string[] =>
@@ -57,12 +59,20 @@ export function onPostgres(create: HeadOffice['create']): HeadOffice {
           ? /`(delete from hub\.states .*?)NUMBER`/.exec(manual())[1] + 2 ** 40
           : `delete from hub.${table} where key like 'sale/%'`,
       ),
+    age: (url, table, days) => {
+      const column = table === 'values' ? 'changed_at' : 'displaced_at';
+      return sql(url, `update hub.${table} set ${column} = ${column} - interval '${days} days'`);
+    },
     backUp: async (chain) => {
       await sql(chain.url, 'create table saved_archive as table hub.archive');
       return chain.backUp('delete from hub.archive; insert into hub.archive table saved_archive');
     },
-    dump: async (url) => {
-      const tables = await Promise.all(['values', 'states', 'archive'].map((name) => sql(url, `table hub.${name}`)));
+    dump: async (url, except) => {
+      const tables = await Promise.all(
+        ['values', 'states', 'archive', 'displaced']
+          .filter((name) => name !== except)
+          .map((name) => sql(url, `table hub.${name}`)),
+      );
       return tables.flat().flatMap(Object.values).join();
     },
   };

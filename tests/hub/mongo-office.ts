@@ -4,7 +4,7 @@ import { inMongo } from './mongo-cluster.js';
 export function onMongo(create: HeadOffice['create']): HeadOffice {
   const all = (url: string, name: string, filter = {}) =>
     inMongo(url, (db) => db.collection(name).find(filter).toArray());
-  const names = ['rows', 'states', 'archive', 'replicas'];
+  const names = ['rows', 'states', 'archive', 'displaced', 'replicas'];
   return {
     create,
     takings: async (url) => {
@@ -25,6 +25,11 @@ export function onMongo(create: HeadOffice['create']): HeadOffice {
     },
     prune: (url, table) =>
       inMongo(url, (db) => db.collection(table === 'values' ? 'rows' : table).deleteMany({ key: /^sale\// })),
+    age: (url, table, days) => {
+      const [name, field] = table === 'values' ? ['rows', 'changedAt'] : [table, 'displacedAt'];
+      const $set = { [field]: { $subtract: [`$${field}`, days * 86_400_000] } };
+      return inMongo(url, (db) => db.collection(name).updateMany({ [field]: { $exists: true } }, [{ $set }]));
+    },
     backUp: async ({ url }) => {
       const saved = await Promise.all(names.map((name) => all(url, name)));
       return () =>
@@ -39,6 +44,10 @@ export function onMongo(create: HeadOffice['create']): HeadOffice {
           ),
         );
     },
-    dump: async (url) => (await Promise.all(names.map((name) => all(url, name)))).flat().flatMap(Object.values).join(),
+    dump: async (url, except) =>
+      (await Promise.all(names.filter((name) => name !== except).map((name) => all(url, name))))
+        .flat()
+        .flatMap(Object.values)
+        .join(),
   };
 }

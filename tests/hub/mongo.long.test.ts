@@ -2,7 +2,8 @@ import { randomUUID } from 'node:crypto';
 import { Decimal128 } from 'mongodb';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { addSite, renameSite } from '../../src/hub/admin.js';
-import { hashOfToken, sitesFor } from '../../src/hub/worker/credentials.js';
+import { sitesFor } from '../../src/hub/worker/credentials.js';
+import { hashOfToken } from '../../src/hub/worker/tokens.js';
 import { pageOf } from '../support/as-printed.js';
 import { checkStories } from '../system/releases/opened.js';
 import { runArchiveStories } from './archive-stories.js';
@@ -45,7 +46,7 @@ describe.skipIf(!HAS_MONGO)('sharded MongoDB as an engine', () => {
     dump: (url) =>
       inMongo(url, async (db) => {
         const all = await Promise.all(
-          ['rows', 'states', 'archive', 'unarchived'].map((name) => db.collection(name).find().toArray()),
+          ['rows', 'states', 'archive', 'unarchived', 'displaced'].map((name) => db.collection(name).find().toArray()),
         );
         return all.flat().flatMap(Object.values).join();
       }),

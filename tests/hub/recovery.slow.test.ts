@@ -373,6 +373,43 @@ describe.skipIf(MISSING !== null)('a site whose replicas diverge from its hub', 
     await chain.untilCaughtUp('shop');
   });
 
+  test.each(['till', 'other'])('a second shop, %s, waits for `hub forget` while the first is off', async (id) => {
+    const chain = await newChain();
+    const first = await chain.replica('shop', 'till');
+    await first.session.increment('stock', 100);
+    await chain.untilSent(first);
+    await first.stop();
+    const options = { dataDir: join(chain.folder, 'second') };
+    const offline = await chain.replica('shop', id, { ...options, hub: null });
+    await offline.session.increment('stock', 5);
+    await offline.stop();
+
+    const second = await chain.replica('shop', id, options);
+    await chain.untilStatus('shop', { problem: expect.stringContaining('`barista hub forget shop till`') });
+    await pause(1_000);
+    expect([await chain.content('shop'), await second.content()]).toEqual([{ stock: '100' }, { stock: '5' }]);
+    await forgetReplica(chain.engine, 'shop', 'till');
+    await chain.untilHubHas('shop', { stock: '105' });
+  });
+
+  test('an emptied site that sells while it waits, and is restarted, needs no command', async () => {
+    const chain = await newChain();
+    const lost = await chain.replica('shop', 'till');
+    await lost.session.increment('stock', 100);
+    await chain.untilSent(lost);
+    await lost.stop();
+    const options = { dataDir: join(chain.folder, 'new') };
+    const pace = { ...PATIENT.hub.pace, takeoverMs: 600_000 };
+    const waiting = await chain.replica('shop', 'new', { ...options, hub: { pace } });
+    await until('it has reported', async () => (await chain.engine.contacts('shop')).length === 2);
+    await waiting.session.increment('stock', 5);
+    await until('it has stored its arrival', () => waiting.driver.feeds.core.status.logSize === 2);
+    await waiting.stop();
+
+    await chain.replica('shop', 'new', options);
+    await chain.untilHubHas('shop', { stock: '105' });
+  });
+
   test('a value that expires during an outage arrives, although the site compacts', async () => {
     lowerLimits({ aloneWritesMax: 0 });
     const chain = await newChain();

@@ -17,7 +17,7 @@ import { until } from './until.js';
 
 const day = (ago: number): string => new Date(Date.now() - ago * 86_400_000).toISOString().slice(0, 10);
 const old = (name: string | number): string => `sale/${day(200)}/${name}`;
-const RANGE = { prefix: 'sale/', before: `sale/${day(90)}` };
+const RANGE = { prefix: 'sale/', before: `sale/${day(90)}`, minAgeMs: 0 };
 
 describe.skipIf(MISSING !== null)('a shop that drops old sales', { timeout: 300_000 }, () => {
   const server = serverForAll();

@@ -1,8 +1,10 @@
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { HubLink } from '../../src/hub/site/link.js';
 import { initFolder } from '../../src/net/tls/authority.js';
+import { CredentialFiles } from '../../src/net/tls/credential-files.js';
 import { MISSING } from '../group/postgres/installed.js';
 import { CLI } from '../support/barista.js';
 import { Chain, untilHas } from './chain.js';
@@ -66,6 +68,59 @@ describe.skipIf(MISSING !== null)('a revoked till', { timeout: 300_000 }, () => 
     return { chain, path, links, start, run, depot, till };
   }
 
+  describe.each(['its CA', 'a token'])('once it is only restricted, at a hub that knows the shop by %s', (proof) => {
+    async function restrictedShop() {
+      const shop = await newShop(proof);
+      await shop.run(['limit', 'till', '--to', 'till/'], shop.depot);
+      await until('the hub knows', async () => (await shop.chain.engine.site('shop')).revocations?.records.length > 0);
+      return shop;
+    }
+
+    test('it sends its own keys, and relays those of the depot', async () => {
+      const { chain, links, depot, till } = await restrictedShop();
+      links.depot.cut();
+      await depot.session.put('menu', 'tea');
+      await depot.session.delete('price');
+      await till.session.put('till/1', 'sold');
+      await chain.untilHubHas('shop', { menu: 'tea', 'till/1': 'sold' });
+    });
+
+    test('the hub refuses its other writes, until the restriction is lifted', async () => {
+      const { chain, path, links, run, depot, till } = await restrictedShop();
+      const { origin } = till.driver.feeds.core;
+      await till.stop();
+      links.depot.cut();
+      const options = { ...links.till.hub, token: chain.tokens.get('shop') ?? undefined };
+      const link = new HubLink(
+        'shop',
+        { ...options, ...(proof === 'its CA' && { ca: path('hub/ca.crt') }) },
+        new CredentialFiles({ cert: path('shop/replica-till.crt') }),
+      );
+      onTestFinished(() => link.close());
+      const commit = async (row, moved = {}) => {
+        const { position } = await chain.engine.site('shop');
+        const report = { replica: 'till', backlog: 0, applied: [], problem: null };
+        const request = { call: 'commit', follows: position.page, position: { ...position, ...moved }, report };
+        const rows = [{ value: Buffer.from('0'), stamp: `${2 ** 52}@${origin}`, expires: null, ...row }];
+        // The worker closes the connection after a refusal.
+        await until('the link works', () => link.call({ call: 'state', report: null, wantsPeers: false }));
+        return link.call(request, rows).then(
+          ({ head }) => head.isCommitted,
+          ({ code }) => code,
+        );
+      };
+
+      for (const row of [{}, { value: null }, { value: null, stamp: '' }])
+        await until('it is refused', async () => expect(await commit({ key: 'price', ...row })).toBe('ERR_DENIED'));
+      await until('it is refused', async () => expect(await commit({ key: 'till/1' }, { copy: 9 })).toBe('ERR_DENIED'));
+      expect(await chain.content('shop')).toEqual({ price: '2.40' });
+
+      links.depot.isDown = false;
+      await run(['limit', 'till', '--lift'], depot);
+      await until('it is accepted', async () => expect(await commit({ key: 'price' })).toBe(true));
+    });
+  });
+
   const untilRefused = ({ uplink }) =>
     until('the hub refuses the till', () => uplink.state.error?.code === 'ERR_DENIED');
   const UNACCEPTED = { problem: expect.stringContaining('revoked replica till') };
@@ -112,7 +167,7 @@ describe.skipIf(MISSING !== null)('a revoked till', { timeout: 300_000 }, () => 
       await again.stop();
       expect((await hub(chain.url, ['restore', 'shop', '--id', 'copy', '--data-dir', path('copy')])).exitCode).toBe(0);
       const copy = await chain.replica('shop', 'copy', { dataDir: path('copy'), hub: null });
-      expect(await copy.content()).toEqual({ sale: 'tea' });
+      expect(await copy.content()).toEqual({ price: '2.40', sale: 'tea' });
 
       const last = await start('depot');
       expect((await hub(chain.url, ['reset', 'shop', '--yes'])).exitCode).toBe(0);

@@ -113,7 +113,7 @@ describe.skipIf(MISSING !== null)('the life of a shop, on real processes', () =>
 
     // It joins, and runs its nightly job from the first minute.
     depot = await serve('depot', `--port ${port} --data-dir ~/depot ${uplink}`);
-    const drop = `drop --prefix sale/ --before sale/${day(90)} --attachments keep ${atDepot}`;
+    const drop = `drop --prefix sale/ --before sale/${day(90)} --attachments keep --min-age 0s ${atDepot}`;
     expect((await attempt(drop)).exitCode).toBe(1);
     const till = await serve('till', `--port 0 --data-dir ~/till --peer depot=127.0.0.1:${port} ${uplink}`);
     await sell('before-theft', `--at ${till.at} --tls-cert ~/certs/replica-till.crt --replicated 2`);

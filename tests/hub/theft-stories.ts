@@ -19,7 +19,7 @@ const UNDECIDED = { problem: expect.stringContaining('barista hub review') };
 
 /** A kiosk's only till is stolen in the evening, and the hub has all that it sold. */
 export function runTheftStories(office: HeadOffice): void {
-  async function newKiosk(proof = 'its CA') {
+  async function newKiosk(proof = 'its CA', archive: object = { archive: ['sale/'] }) {
     const chain = await Chain.start(await office.create());
     const path = (name: string): string => join(chain.folder, name);
     const text = (name: string): string => readFileSync(path(name), 'utf8');
@@ -29,7 +29,7 @@ export function runTheftStories(office: HeadOffice): void {
     const isByCa = proof === 'its CA';
     const certificate = { cert: text('hub/replica-worker.crt'), key: text('hub/replica-worker.key') };
     if (isByCa) chain.worker = await chain.startWorker({ certificate });
-    await chain.add('shop', { archive: ['sale/'], ...(isByCa && { authority: text('shop/ca.crt') }) });
+    await chain.add('shop', { ...archive, ...(isByCa && { authority: text('shop/ca.crt') }) });
 
     const start = (id: string, options = {}) =>
       chain.replica('shop', id, {
@@ -151,6 +151,95 @@ export function runTheftStories(office: HeadOffice): void {
     expect(await office.takings(url)).toBe(9_107);
   });
 
+  test('rejected writes do not replace a dropped sale in the takings, and accepted ones do', async () => {
+    const { chain, url, cli, atOf, start, till, revoke, review } = await newKiosk();
+    await cli(
+      'drop',
+      '--prefix',
+      'sale/',
+      '--before',
+      'sale/z',
+      '--min-age',
+      '0s',
+      '--tls-cert',
+      'shop/replica-till.crt',
+      ...atOf(till),
+    );
+    await chain.untilSent(till);
+    await chain.untilCaughtUp('shop');
+    await till.stop();
+    await revoke();
+    const stolen = await start('till');
+    // The first value is in the archive before the review, and the second gets there after it.
+    for (const amount of [1, 2]) {
+      await stolen.session.put('sale/1', cents(amount));
+      await chain.untilSent(stolen);
+    }
+    await stolen.stop();
+
+    const next = await start('next');
+    await untilHas(next, { stock: '70', price: '2.40' });
+    await chain.untilStatus('shop', UNDECIDED);
+    await review('--reject');
+    await until('the row is gone', async () => !('sale/1' in (await chain.content('shop'))));
+    expect(await office.takings(url)).toBe(100);
+
+    await review('--accept', 'till');
+    await untilHas(next, { ...TUESDAY, 'sale/1': cents(2) });
+    await chain.untilSent(next);
+    expect(await office.takings(url)).toBe(2);
+    expect((await office.archive(url)).join()).not.toContain('rejected');
+  });
+
+  /** The thief destroys what only the hub has, and the site has no archive. */
+  async function wreckedKiosk() {
+    const kiosk = await newKiosk('its CA', {});
+    const { chain, start, till, revoke } = kiosk;
+    await till.session.put('price', '2.60');
+    await till.session.put('sale/2', cents(50));
+    await chain.untilSent(till);
+    await till.session.delete('sale/2');
+    await chain.untilSent(till);
+    await chain.untilCaughtUp('shop');
+    await till.stop();
+    await revoke();
+    const stolen = await start('till');
+    await stolen.session.delete('sale/1');
+    await stolen.session.put('sale/2', cents(1));
+    for (let price = 0; price < 12; price++) {
+      await stolen.session.put('price', `${price}`);
+      await chain.untilSent(stolen);
+    }
+    await stolen.stop();
+    return { ...kiosk, own: { ...TUESDAY, price: '2.60' } };
+  }
+
+  test('a site recovers what a revoked till has overwritten or deleted, and no cancelled sale', async () => {
+    const { chain, url, start, review, own } = await wreckedKiosk();
+    await office.age(url, 'displaced', 29);
+    const next = await start('next');
+    await untilHas(next, own);
+    await chain.untilStatus('shop', UNDECIDED);
+    await review('--reject');
+    await chain.untilHubHas('shop', own);
+    expect(await office.takings(url)).toBe(100);
+
+    await next.stop();
+    await hub(url, ['restore', 'shop', '--id', 'next', '--data-dir', join(chain.folder, 'restored')]);
+    expect(await (await start('next', { dataDir: join(chain.folder, 'restored'), hub: null })).content()).toEqual(own);
+  });
+
+  test('displaced values are erased with their key, and removed after 30 days', async () => {
+    const { url } = await wreckedKiosk();
+    expect(await office.dump(url)).toContain(cents(100));
+    await hub(url, ['erase', 'shop', '--prefix', 'sale/1', '--yes']);
+    expect(await office.dump(url)).not.toContain(cents(100));
+
+    expect(await office.dump(url)).toContain('2.60');
+    await office.age(url, 'displaced', 31);
+    await until('the price is gone', async () => !(await office.dump(url)).includes('2.60'), { timeoutMs: 150_000 });
+  });
+
   test('an erasure removes the held values too', async () => {
     const { chain, url, next, review } = await robbedKiosk();
     await review('--reject');
@@ -214,7 +303,19 @@ export function runTheftStories(office: HeadOffice): void {
     const expired = certify('shop', { kind: 'replica', name: 'till' }, publicKey, past, authorityIn(path('shop')));
     writeFileSync(path('shop/expired.crt'), expired.toString() + text('shop/replica-till.key'));
     const drop = (...more: string[]) =>
-      cli('drop', '--prefix', 'sale/', '--before', 'sale/z', '--tls-cert', 'shop/expired.crt', ...atOf(till), ...more);
+      cli(
+        'drop',
+        '--prefix',
+        'sale/',
+        '--before',
+        'sale/z',
+        '--min-age',
+        '0s',
+        '--tls-cert',
+        'shop/expired.crt',
+        ...atOf(till),
+        ...more,
+      );
     const direct = ['--hub', chain.worker.at, '--hub-ca', 'hub/ca.crt'];
     await expect(drop(...direct)).rejects.toThrow('ERR_DENIED');
     const [{ reason }] = await until('the refusal is recorded', async () => {

@@ -1,16 +1,17 @@
 import { type Command, Option } from 'commander';
 import { addCommand, onAction, type Run } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
-import { oneOf } from '../option-values.js';
+import { age, oneOf } from '../option-values.js';
 import { hubCaOption, hubOption, hubTokenOption, type SiteFlags } from './site-options.js';
 
 const HELP = `
 Run it at a replica of a site. It asks the hub about each key in the range, and
-deletes the key only if the hub has its present value and archives it. It is
-safe to run it again. The --hub options are needed only at a replica that has
-none. See docs/operate/hub.md. Prints:
+deletes the key only if the hub has had its present value for a week, so that
+the hub's backups have it too. It is safe to run it again. The --hub options are
+needed only at a replica that has none. See docs/operate/hub.md. Prints:
   dropped N      the keys that were deleted
-  kept N         the keys that stay, because the hub lacks their values
+  kept N         the keys that stay
+  young N        how many of those have reached the hub too recently, if any
   attachments N  how many of those are attachments, if any
 
 The hub has no content of attachments, so their keys stay. With --attachments
@@ -34,6 +35,7 @@ export function addDropCommand(program: Command, run: Run): void {
     .description('Deletes the keys of a range whose values the hub has confirmed.')
     .requiredOption('--prefix <prefix>', 'only keys with this prefix')
     .requiredOption('--before <key>', 'only keys before this one, which begins with the prefix')
+    .option('--min-age <duration>', 'how long the hub must have had a value (default: 7d)', age)
     .option('--dry-run', 'count the keys, and delete nothing')
     .addOption(
       new Option('--attachments <keep|discard>', 'what to do with the attachments in the range').argParser(
@@ -46,13 +48,14 @@ export function addDropCommand(program: Command, run: Run): void {
     .addOption(hubCaOption())
     .addHelpText('after', HELP);
 
-  onAction(command, 'one', run, (_words, { prefix, before, dryRun, attachments, json }) =>
+  onAction(command, 'one', run, (_words, { prefix, before, dryRun, attachments, minAge, json }) =>
     handledBy(async () => (await import('./drop-run.js')).handleDrop, {
       kind: 'drop',
       range: {
         prefix: prefix as string,
         before: before as string,
         dryRun: dryRun === true,
+        ...(minAge !== undefined && { minAgeMs: minAge as number }),
         ...(attachments !== undefined && { attachments: attachments as 'keep' | 'discard' }),
       },
       isJson: json === true,

@@ -39,22 +39,32 @@ export async function handleDrop(request: ClientRequest, task: DropTask): Promis
   checkRange(range);
 
   const none = (): Keys => ({ count: 0, first: '', last: '' });
-  const keys = { dropped: none(), lacking: none(), attachment: none() };
+  const keys = { dropped: none(), lacking: none(), young: none(), attachment: none() };
   const note = (key: string, outcome: KeyOutcome): void => {
     const { count, first } = keys[outcome];
     keys[outcome] = { count: count + 1, first: first || key, last: key };
   };
   const verb = range.dryRun === true ? 'would drop' : 'dropped';
   const summary = (): string => `${verb} ${counted(keys.dropped.count, 'key')}`;
-  const { dropped, kept, attachments = 0 } = await drop(request, task, note, summary);
+  const { dropped, kept, attachments = 0, young = 0 } = await drop(request, task, note, summary);
 
   if (dropped > 0)
     printScope([`barista: ${summary()}, from ${quotedKey(keys.dropped.first)} to ${quotedKey(keys.dropped.last)}`]);
-  const lines = [`${verb} ${dropped}`, `kept ${kept}`, ...(attachments > 0 ? [`attachments ${attachments}`] : [])];
-  await showLines(isJson ? [JSON.stringify({ dropped, kept, attachments, dryRun: range.dryRun === true })] : lines);
+  const lines = [
+    `${verb} ${dropped}`,
+    `kept ${kept}`,
+    ...(young > 0 ? [`young ${young}`] : []),
+    ...(attachments > 0 ? [`attachments ${attachments}`] : []),
+  ];
+  await showLines(
+    isJson
+      ? [JSON.stringify({ dropped, kept, ...(young > 0 && { young }), attachments, dryRun: range.dryRun === true })]
+      : lines,
+  );
 
   const failures = [
     lackingFailure(keys.lacking),
+    youngFailure(keys.young),
     range.attachments === undefined ? attachmentsFailure(keys.attachment) : null,
   ].filter((failure) => failure !== null);
   for (const failure of failures) printFailure({ code: 'ERR_HUB', ...failure });
@@ -91,6 +101,16 @@ function lackingFailure({ count, first }: Keys): Failure {
   return {
     message: `the hub lacks the present values of ${counted(count, 'key')}, such as ${quotedKey(first)}`,
     advice: 'They stay at the site. Run this command again when `barista hub status` shows no backlog or problem.',
+  };
+}
+
+function youngFailure({ count, first }: Keys): Failure {
+  if (count === 0) return null;
+  return {
+    message: `the hub has only lately received the values of ${counted(count, 'key')}, such as ${quotedKey(first)}`,
+    advice:
+      "They stay at the site, because the hub's last backup may lack them. A later run drops them. If the disk is full, " +
+      'add --min-age 0s.',
   };
 }
 

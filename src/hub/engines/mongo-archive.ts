@@ -3,12 +3,13 @@ import type * as Driver from 'mongodb';
 import { sameBytes } from '../../base/byte-codec.js';
 import { MARK_KEYS } from '../../base/device-id.js';
 import { HUB_KEYS } from '../../base/reserved-keys.js';
-import type { Row } from '../engine.js';
+import type { Revocations, Row } from '../engine.js';
 import { bsonOf } from './bson.js';
 import { isStorableJson } from './json.js';
 import {
   type Collection,
   type InSession,
+  isWithin,
   pageOf,
   RETRIED_ROWS_MAX,
   rowOf,
@@ -21,10 +22,13 @@ import { asRefusal, type Refused } from './mongo-refusals.js';
 export interface ArchivingSite {
   readonly site: string;
   readonly archive?: readonly string[] | undefined;
+  readonly barred?: Revocations['barred'] | undefined;
 }
 
 interface Archived extends Pick<StoredRow, 'key' | 'value' | 'stamp' | 'expires' | 'isDropped'> {
   readonly reason: 'deleted' | 'expired' | 'replaced' | 'rejected';
+  /** Set while the operator rejects the value's write. It is the reason again if the write is accepted. */
+  readonly formerReason?: Archived['reason'];
   readonly archivedAt: Date;
 }
 
@@ -47,7 +51,7 @@ export class MongoArchive {
 
   /** Archives the values that these deletes remove, if they match `filter`. They are read in pages, since each may be large. */
   async beforeDelete(
-    { site, archive = [] }: ArchivingSite,
+    { site, archive = [], barred }: ArchivingSite,
     deletes: readonly Pick<Row, 'key' | 'isDropped'>[],
     filter: Driver.Document,
     inSession: InSession,
@@ -62,7 +66,7 @@ export class MongoArchive {
       const { page, isFull } = await pageOf(found);
       await this.#add(
         site,
-        page.map((old) => ({ ...archivedOf(old, 'deleted'), ...kinds.get(old.key) })),
+        page.map((old) => ({ ...marked(archivedOf(old, 'deleted'), barred), ...kinds.get(old.key) })),
         inSession,
       );
 
@@ -73,7 +77,7 @@ export class MongoArchive {
 
   /** Archives the `stored` values that these rows replace. */
   beforePut(
-    { site, archive }: ArchivingSite,
+    { site, archive, barred }: ArchivingSite,
     rows: readonly Row[],
     stored: ReadonlyMap<string, StoredRow>,
     inSession: InSession,
@@ -85,7 +89,7 @@ export class MongoArchive {
       const { value, stamp, expires } = rowOf(old);
       const isWrittenAgain = hasExpired(old) && stamp !== row.stamp && expires !== row.expires;
       return isWrittenAgain || !sameBytes(value ?? undefined, row.value ?? undefined)
-        ? archivedOf(old, 'replaced')
+        ? marked(archivedOf(old, 'replaced'), barred)
         : [];
     });
     return this.#add(site, replaced, inSession);
@@ -110,6 +114,25 @@ export class MongoArchive {
       const isKept = dropped.has(old.key) || isChosen(archive, old.key);
       if (isKept && !sameBytes(rowOf(old).value ?? undefined, next.get(old.key)))
         await this.#addRejected(site, archivedOf(old, 'rejected'), refused, inSession);
+    }
+  }
+
+  /** Gives the values of rejected writes the reason `rejected`, and the others their former reason. */
+  async markRejected(site: string, barred: Revocations['barred']): Promise<void> {
+    const ranges = barred.filter(([, upTo, rejectedUpTo = 0]) => rejectedUpTo > upTo);
+    const stamps = ranges.map(([origin]) => new RegExp(`@${RegExp.escape(origin)}$`));
+    const filter = { site, $or: [{ formerReason: { $exists: true } }, { stamp: { $in: stamps } }] };
+    const projection = { key: 1, stamp: 1, reason: 1, formerReason: 1 };
+    for await (const found of this.documents.find<Archived & { _id: string }>(filter, { projection })) {
+      const { _id, key, stamp, reason, formerReason } = found;
+      if (isWithin(stamp, ranges)) {
+        if (reason !== 'rejected')
+          await this.documents.updateOne({ site, key, _id }, { $set: { reason: 'rejected', formerReason: reason } });
+      } else if (formerReason !== undefined)
+        await this.documents.updateOne(
+          { site, key, _id },
+          { $set: { reason: formerReason }, $unset: { formerReason: true } },
+        );
     }
   }
 
@@ -214,9 +237,14 @@ function archivedOf(old: StoredRow, reason: Archived['reason']): Archived {
   };
 }
 
+function marked(version: Archived, barred: Revocations['barred'] = []): Archived {
+  return isWithin(version.stamp, barred) ? { ...version, reason: 'rejected', formerReason: version.reason } : version;
+}
+
 /** Names a value in a refusal. For a current value, the change of its key is set aside, and the value stays. */
 function nameOf(site: string, version: Archived): string {
-  return version.reason === 'rejected' ? `${HUB_KEYS}archive/${idOf(site, version)}` : version.key;
+  const wasSetAside = version.reason === 'rejected' && version.formerReason === undefined;
+  return wasSetAside ? `${HUB_KEYS}archive/${idOf(site, version)}` : version.key;
 }
 
 function idOf(site: string, { key, stamp, value }: Archived): string {

@@ -10,6 +10,7 @@ import {
   type RowKind,
   type Site,
   STATE_HEAD_BYTES,
+  type StampRanges,
 } from '../engine.js';
 import { PAGE_BYTES_MAX, PAGE_ROWS_MAX, STATEMENT_MS_MAX } from '../limits.js';
 
@@ -37,6 +38,9 @@ export interface StoredRow extends StoredEntry {
   readonly expires?: Date;
   readonly state?: Uint8Array;
   readonly copy: number;
+  /** Only in `rows`, from revision 6 on. See `changeOf`. */
+  readonly changedAt?: Date;
+  readonly replacements?: number;
   /** `erased` stands for a value that the operator has removed, and that the site still has. */
   readonly kind?: RowKind | 'erased';
   readonly isDropped?: boolean;
@@ -44,7 +48,8 @@ export interface StoredRow extends StoredEntry {
   readonly reason?: string;
 }
 
-export interface StoredSite extends Omit<Registration, 'prefixes'> {
+export interface StoredSite extends Omit<Registration, 'prefixes' | 'tokenGeneration'> {
+  readonly tokenGeneration?: number;
   readonly site: string;
   readonly position: Position;
   readonly prefixes?: readonly string[] | null;
@@ -66,7 +71,19 @@ export function siteOf(stored: StoredSite): Site {
   const times = { contactAt: contactAt?.getTime() ?? null, caughtUpAt: caughtUpAt?.getTime() ?? null };
   const registration = { feeds, tokenHash, authority, prefixes, registeredAt: registeredAt?.getTime() ?? 0 };
   const { archive: archived = null, revocations = null } = stored;
-  return { name, cluster, renamedFrom, position, report, archived, revocations, ...registration, ...times };
+  const tokenGeneration = stored.tokenGeneration ?? registration.registeredAt;
+  return {
+    tokenGeneration,
+    name,
+    cluster,
+    renamedFrom,
+    position,
+    report,
+    archived,
+    revocations,
+    ...registration,
+    ...times,
+  };
 }
 
 export function entryOf({ key, value }: StoredEntry): Entry {
@@ -105,6 +122,11 @@ export function isStored(row: Row, copy: number, stored: StoredRow | undefined):
   const head = ({ state }: Row): Uint8Array | undefined => state?.subarray(0, STATE_HEAD_BYTES);
   const isSameValue = sameBytes(row.value ?? undefined, old.value ?? undefined);
   return row.stamp === old.stamp && row.expires === old.expires && isSameValue && sameBytes(head(row), head(old));
+}
+
+export function isWithin(stamp: string, ranges: StampRanges): boolean {
+  const time = Number.parseInt(stamp, 10);
+  return ranges.some(([origin, after, upTo = 0]) => time > after && time <= upTo && stamp === `${time}@${origin}`);
 }
 
 /** The server's order of strings. */

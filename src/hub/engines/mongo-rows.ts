@@ -4,6 +4,7 @@ import { PAGE_ROWS_MAX } from '../limits.js';
 import { bsonOf } from './bson.js';
 import { isStorableJson } from './json.js';
 import { type ArchivingSite, hasExpired, MongoArchive } from './mongo-archive.js';
+import { changeOf, MongoDisplaced } from './mongo-displaced.js';
 import {
   type Collection,
   compareStored,
@@ -25,18 +26,26 @@ export class MongoRows {
   readonly values: Collection;
   readonly others: Collection;
   readonly archive: MongoArchive;
+  readonly displaced: MongoDisplaced;
   readonly #driver: typeof Driver;
 
   constructor(driver: typeof Driver, db: Driver.Db) {
     this.#driver = driver;
     this.archive = new MongoArchive(driver, db);
+    this.displaced = new MongoDisplaced(db);
     this.values = db.collection('rows');
     this.others = db.collection('states');
   }
 
   /** Stores rows, except that those with a reason in `refused` are set aside. Throws RowsRefused. */
   async store(
-    { site, archive, copy, hasReasons }: ArchivingSite & { readonly copy: number; readonly hasReasons: boolean },
+    {
+      site,
+      archive,
+      barred,
+      copy,
+      hasReasons,
+    }: ArchivingSite & { readonly copy: number; readonly hasReasons: boolean },
     rows: readonly Row[],
     refused: Refused,
     inSession: InSession,
@@ -46,9 +55,10 @@ export class MongoRows {
     const gone = accepted.filter((row) => kindOf(row) === 'deleted' || kindOf(row) === 'missed');
     const among = (some: readonly Row[]): Driver.Document => ({ site, key: { $in: some.map(({ key }) => key) } });
     if (hasReasons) await this.archive.beforeDroppingRejected({ site, archive }, among(rows), rows, refused, inSession);
-    await this.archive.beforeDelete({ site, archive }, gone, {}, inSession);
+    await this.archive.beforeDelete({ site, archive, barred }, gone, {}, inSession);
+    await this.displaced.beforeDelete(site, gone, inSession);
     if (gone.length > 0) await this.values.deleteMany(among(gone), inSession);
-    if (puts.length > 0) await this.#put({ site, archive }, puts, copy, inSession);
+    if (puts.length > 0) await this.#put({ site, archive, barred }, puts, copy, inSession);
     // The site has replaced a value that the database rejected. If the rejected row stayed, replicas would fetch it as
     // the newer one, and `barista hub retry` would write it over the new value.
     if (puts.length > 0 && hasReasons)
@@ -81,6 +91,7 @@ export class MongoRows {
     const stored = await take(this.values);
     const other = await take(this.others);
     const deletedCount = await this.archive.erase(site, key, inSession);
+    await this.displaced.documents.deleteMany({ site, key }, inSession);
 
     const latest = stored === null || other?.isRejected === true ? other : stored;
     const isAtSite = latest !== null && (latest.value !== null || latest.kind === 'erased') && !hasExpired(latest);
@@ -99,7 +110,8 @@ export class MongoRows {
     const range = { site, key: { $gt: after, $gte: prefix, $lt: prefix + '\u{10ffff}'.repeat(500) } };
     const counts = new Map<string, number>();
     const ends: string[] = [];
-    for (const collection of [this.values, this.others, this.archive.documents, this.archive.refused]) {
+    const { archive, displaced } = this;
+    for (const collection of [this.values, this.others, archive.documents, archive.refused, displaced.documents]) {
       const options = { ...WITHOUT_JSON, projection: { _id: 0, key: 1, kind: 1 } };
       const read = (more: Driver.Document): Driver.FindCursor<StoredRow> =>
         collection.find<StoredRow>({ ...range, ...more }, options);
@@ -110,7 +122,8 @@ export class MongoRows {
         page = [...page.filter(({ key }) => key !== end), ...(await read({ key: end }).toArray())];
         ends.push(end);
       }
-      for (const { key, kind } of page) counts.set(key, (counts.get(key) ?? 0) + Number((kind ?? 'value') === 'value'));
+      for (const { key, kind = 'value' } of page)
+        counts.set(key, (counts.get(key) ?? 0) + Number(kind === 'value' && collection !== displaced.documents));
     }
 
     const next = ends.sort(compareStored)[0] ?? null;
@@ -164,17 +177,18 @@ export class MongoRows {
 
   /** New rows are inserted together. An upsert for each is planned separately, and costs far more. */
   async #put(
-    { site, archive }: ArchivingSite,
+    { site, archive, barred }: ArchivingSite,
     rows: readonly Row[],
     copy: number,
     inSession: InSession,
   ): Promise<void> {
     const stored = await this.#find(this.values, site, rows, inSession);
     const changed = rows.filter((row) => !isStored(row, copy, stored.get(row.key)));
-    await this.archive.beforePut({ site, archive }, changed, stored, inSession);
+    await this.archive.beforePut({ site, archive, barred }, changed, stored, inSession);
+    await this.displaced.beforePut(site, changed, stored, inSession);
     const ordered = [...changed.filter(({ key }) => stored.has(key)), ...changed.filter(({ key }) => !stored.has(key))];
     const operations = ordered.map((row): Driver.AnyBulkWriteOperation<Driver.Document> => {
-      const document = documentOf(site, row, copy);
+      const document: Driver.Document = Object.assign(documentOf(site, row, copy), changeOf(row, stored.get(row.key)));
       const { value } = document;
       if (typeof value === 'string' && isStorableJson(value)) document['json'] = bsonOf(value, this.#driver.Decimal128);
       if (!stored.has(row.key)) return { insertOne: { document } };

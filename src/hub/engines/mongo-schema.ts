@@ -1,5 +1,7 @@
+import { randomBytes } from 'node:crypto';
 import type * as Driver from 'mongodb';
 import { BaristaError } from '../../base/errors.js';
+import { DISPLACED_KEPT_MS } from '../limits.js';
 import { SITE_KEY } from './mongo-documents.js';
 
 const NAMESPACE_EXISTS = 48;
@@ -19,7 +21,8 @@ export async function createSchema(client: Driver.MongoClient, revision: number)
   const states = db.collection('states');
   // Each of the first three revisions has added one of these.
   const added = [rows, states, db.collection('archive')].slice(revision);
-  for (const collection of added) {
+  const displaced = db.collection('displaced');
+  for (const collection of revision < 6 ? [...added, displaced] : added) {
     if (isSharded) await admin.command({ shardCollection: collection.namespace, key: SHARD_KEY });
     else await collection.createIndex(SHARD_KEY);
   }
@@ -33,11 +36,18 @@ export async function createSchema(client: Driver.MongoClient, revision: number)
   await db
     .collection('feed_entries')
     .createIndexes([{ key: { feed: 1, key: 1 }, unique: true }, { key: { feed: 1, seq: 1 } }]);
+  await displaced.createIndex({ displacedAt: 1 }, { expireAfterSeconds: DISPLACED_KEPT_MS / 1_000 });
+  const $setOnInsert = { key: randomBytes(32).toString('hex') };
+  await db.collection<{ _id: string }>('token_key').updateOne({ _id: 'hub' }, { $setOnInsert }, { upsert: true });
   await db.collection('unarchived').createIndex({ site: 1, key: 1 });
   await db.collection('feed_gaps').createIndex({ feed: 1, upTo: 1 });
   await db.collection('replicas').createIndex({ site: 1, reporter: 1 }, { unique: true });
   const views = [
-    ['values', rows, [{ $match: { key: { $gt: SITE_KEY } } }, { $unset: ['_id', 'copy', 'state'] }]],
+    [
+      'values',
+      rows,
+      [{ $match: { key: { $gt: SITE_KEY } } }, { $unset: ['_id', 'copy', 'state', 'changedAt', 'replacements'] }],
+    ],
     [
       'rejected',
       states,

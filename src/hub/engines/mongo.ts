@@ -1,5 +1,7 @@
 import type * as Driver from 'mongodb';
+import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
+import type { StampRanges } from '../engine.js';
 import {
   type Contact,
   type Credentials,
@@ -113,6 +115,9 @@ export class MongoEngine implements Engine {
     if ((found?.revision ?? 0) >= SCHEMA_REVISION) return;
     await createSchema(this.#client, found?.revision ?? 0);
     await this.#feeds.add(DEFAULT_FEED);
+    // Revisions before 6 have not marked the archived values of rejected writes.
+    for (const { name, revocations } of await this.sites())
+      if (revocations != null) await this.#rows.archive.markRejected(name, revocations.barred);
     const $max = { version: SCHEMA_VERSION, revision: SCHEMA_REVISION };
     await this.#versions.updateOne({ _id: 'hub' }, { $max }, { upsert: true });
   }
@@ -128,10 +133,11 @@ export class MongoEngine implements Engine {
     await this.#versions.updateOne({ _id: 'hub' }, { $currentDate: { probedAt: true } }, LIMITED);
   }
 
-  async register(site: string, { feeds, tokenHash, authority, prefixes, archive }: NewRegistration): Promise<void> {
+  async register(site: string, registration: NewRegistration): Promise<void> {
+    const { feeds, tokenHash, tokenGeneration, authority, prefixes, archive } = registration;
     for (const feed of feeds) await this.#feeds.add(feed);
     const position: Position = { page: newPageId(), cursor: null, copy: 0, isWhole: false };
-    const fields = { feeds, tokenHash, authority, prefixes, ...(archive && { archive }) };
+    const fields = { feeds, tokenHash, tokenGeneration, authority, prefixes, ...(archive && { archive }) };
     // The fixed `_id` keeps concurrent calls from inserting two documents.
     const $setOnInsert = { _id: site, position, ...fields };
     await this.#sites.updateOne({ site, key: SITE_KEY }, { $setOnInsert }, { upsert: true, ...LIMITED });
@@ -140,8 +146,16 @@ export class MongoEngine implements Engine {
     await this.#sites.updateOne({ site, key: SITE_KEY }, [{ $set: { ...literals, ...REGISTERED } }], LIMITED);
   }
 
+  async tokenKey(): Promise<string> {
+    const found = await this.#client.db().collection<{ key: string }>('token_key').findOne({}, LIMITED);
+    if (found === null) throw new BaristaError('ERR_ENGINE', 'the collection token_key is empty');
+    return found.key;
+  }
+
   async saveRevocations(site: string, revocations: Revocations): Promise<void> {
     await this.#sites.updateOne({ site, key: SITE_KEY }, { $set: { revocations } }, LIMITED);
+    // Later pages mark what they archive. A transaction would not last for a large archive.
+    await this.#rows.archive.markRejected(site, revocations.barred);
   }
 
   async site(site: string): Promise<Site | null> {
@@ -216,7 +230,7 @@ export class MongoEngine implements Engine {
         else await this.#insertValues(to, page, inSession);
         return true;
       }
-      return this.#rows.archive.move(from, to, inSession);
+      return (await this.#rows.archive.move(from, to, inSession)) || this.#rows.displaced.move(from, to, inSession);
     });
     if (isMoved) return true;
     await this.#replicas.deleteMany({ site: from }, LIMITED);
@@ -279,11 +293,17 @@ export class MongoEngine implements Engine {
       const old = await this.#sites.findOneAndUpdate(
         { site, key: SITE_KEY, 'position.page': follows },
         { $set, ...($currentDate && { $currentDate }) } as Driver.Document,
-        { ...inSession, ...LIMITED, projection: { hasReasons: 1, archive: 1 } },
+        { ...inSession, ...LIMITED, projection: { hasReasons: 1, archive: 1, 'revocations.barred': 1 } },
       );
       if (old === null) return null;
       await this.#rows.store(
-        { site, archive: old['archive'], copy: position.copy, hasReasons: old['hasReasons'] === true },
+        {
+          site,
+          archive: old['archive'],
+          barred: old['revocations']?.barred,
+          copy: position.copy,
+          hasReasons: old['hasReasons'] === true,
+        },
         rows,
         refused,
         inSession,
@@ -320,7 +340,13 @@ export class MongoEngine implements Engine {
       await this.#rows.others.updateMany(missed, { $set: { kind: 'deleted' }, $unset: { reason: true } }, inSession);
       const rejected = stored.filter(({ isRejected }) => isRejected).map(rowOf);
       await this.#rows.store(
-        { site, archive: old?.['archive'], copy: old?.['position'].copy ?? 0, hasReasons: true },
+        {
+          site,
+          archive: old?.['archive'],
+          barred: old?.['revocations']?.barred,
+          copy: old?.['position'].copy ?? 0,
+          hasReasons: true,
+        },
         rejected,
         refused,
         inSession,
@@ -340,8 +366,15 @@ export class MongoEngine implements Engine {
   /** A conflict with another transaction fails the whole page, so no row is set aside for a lock. */
   async retryLocked(): Promise<void> {}
 
+  /** The server does it. */
+  async pruneDisplaced(): Promise<boolean> {
+    return false;
+  }
+
   async sweep(site: string, after: string): Promise<string | null> {
-    const { position, archive } = (await this.#sites.findOne<StoredSite>({ site, key: SITE_KEY }, LIMITED)) ?? {};
+    const stored = await this.#sites.findOne<StoredSite>({ site, key: SITE_KEY }, LIMITED);
+    const { position, archive } = stored ?? {};
+    const barred = stored?.revocations?.barred;
     if (position?.isWhole !== true) return null;
     const earlier = { site, copy: { $lt: position.copy } };
     const next = this.#sites.find<StoredRow>(
@@ -364,7 +397,12 @@ export class MongoEngine implements Engine {
       );
       const gone = keys.filter((key) => !refused.has(key) && !kept.has(key));
       const removal = (key: string): Row => ({ key, value: null, stamp: '', expires: null, isDropped: false });
-      await this.#rows.archive.beforeDelete({ site, archive }, gone.map(removal), { ...earlier, ...isLive }, inSession);
+      await this.#rows.archive.beforeDelete(
+        { site, archive, barred },
+        gone.map(removal),
+        { ...earlier, ...isLive },
+        inSession,
+      );
       await this.#rows.values.deleteMany({ ...earlier, key: { $in: gone }, ...isLive }, inSession);
       const others = { ...earlier, key: { $gt: after, ...(last !== null && { $lte: last }) } };
       await this.#rows.archive.beforeDroppingRejected({ site, archive }, others, [], refused, inSession);
@@ -394,6 +432,18 @@ export class MongoEngine implements Engine {
   async get(site: string, key: string): Promise<Row | null> {
     const stored = await this.#rows.values.findOne<StoredRow>({ site, key }, WITHOUT_JSON);
     return stored === null ? null : visibleRowOf(stored);
+  }
+
+  async ageOf(site: string, key: string): Promise<number | null> {
+    const stored = await this.#rows.values.findOne<StoredRow>(
+      { site, key },
+      { ...LIMITED, projection: { changedAt: 1 } },
+    );
+    return stored?.changedAt === undefined ? null : Date.now() - stored.changedAt.getTime();
+  }
+
+  displaced(site: string, key: string, ranges: StampRanges): Promise<Row | null> {
+    return this.#rows.displaced.last(site, key, ranges);
   }
 
   lastArchived(site: string, key: string): Promise<Row | null> {

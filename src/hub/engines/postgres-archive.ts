@@ -1,5 +1,6 @@
 import { MARK_KEYS } from '../../base/device-id.js';
-import { SWEEP_ROWS_MAX } from '../limits.js';
+import { DISPLACED_HOURLY_MAX, SWEEP_ROWS_MAX } from '../limits.js';
+import { keepDisplaced } from './postgres-displaced.js';
 import { BEFORE_SINGLE_ROWS, CHANGE, isSetAside, SERVER_TROUBLE } from './postgres-functions.js';
 
 /** A merge can change a value and keep its stamp, so the digest is part of a version's identity. */
@@ -19,7 +20,7 @@ create table if not exists hub.archive (
   digest bytea not null,
   primary key (site, key, digest)
 );
-alter table hub.archive add column if not exists is_dropped boolean;`;
+alter table hub.archive add column if not exists is_dropped boolean, add column if not exists former_reason text;`;
 
 /** The values that were set aside and then replaced, and that the archive has refused too. No other table can keep them. */
 const UNARCHIVED = `
@@ -37,20 +38,56 @@ create table if not exists hub.unarchived (
   digest bytea not null,
   primary key (site, key, digest)
 );
-alter table hub.unarchived add column if not exists is_dropped boolean;
+alter table hub.unarchived add column if not exists is_dropped boolean, add column if not exists former_reason text;
 create or replace view hub.rejected as
   select site, key, reason, value, stamp, key_bytes, value_bytes from hub.states where reason is not null
   union all select site, key, reason, value, stamp, key_bytes, value_bytes from hub.unarchived;`;
 
+/**
+ * An archived value whose write the operator has rejected has the reason `rejected`. It gets its former reason back if the
+ * write is accepted after all. `sites.rejections` has the entries of `Revocations.barred` with such writes, or is null.
+ * The last statement marks the values that earlier revisions have archived.
+ */
+const REJECTIONS = `
+alter table hub.sites add column if not exists rejections jsonb;
+create or replace function hub.is_rejected(stamp text, rejections jsonb) returns boolean language sql immutable as $$
+  select exists (
+    select from jsonb_array_elements(rejections) as entry, regexp_match(stamp, '^([0-9]+)@(.+)$') as parts
+    where parts[2] = entry->>0 and parts[1]::numeric > (entry->>1)::numeric and parts[1]::numeric <= (entry->>2)::numeric
+  )
+$$;
+create or replace function hub.mark_rejected() returns trigger language plpgsql security definer
+set search_path = pg_catalog, pg_temp as $$
+begin
+  -- The records may have Unicode escapes that PostgreSQL refuses. Origins have none.
+  select jsonb_agg(entry) into new.rejections
+  from jsonb_array_elements(replace(new.revocations, chr(92) || 'u', chr(92) || 'n')::jsonb->'barred') as entry
+  where (entry->>2)::numeric > (entry->>1)::numeric;
+  if new.rejections is not distinct from old.rejections then return new; end if;
+
+  update hub.archive set (reason, former_reason) = (former_reason, null)
+  where site = new.site and former_reason is not null and not hub.is_rejected(stamp, new.rejections);
+  update hub.archive set (reason, former_reason) = ('rejected', reason)
+  where site = new.site and reason <> 'rejected' and hub.is_rejected(stamp, new.rejections);
+  return new;
+end $$;
+drop trigger if exists barista_rejections on hub.sites;
+create trigger barista_rejections before update of revocations on hub.sites for each row
+  execute function hub.mark_rejected();
+update hub.sites set revocations = revocations where revocations is not null;`;
+
 const COLUMNS = 'site, key, value, json, stamp, expires, key_bytes, value_bytes, reason, digest, is_dropped';
 
 /** A value may return, as after a reset, and then be dropped. Its record must not keep calling it deleted for good. */
-const archiveOld = (table: string, reason: string): string => `insert into ${table} as known (${COLUMNS})
+const archiveOld = (table: string, reason: string): string => `insert into ${table} as known (${COLUMNS}, former_reason)
   values (old.site, old.key, old.value, parsed, old.stamp, old.expires, old.key_bytes, old.value_bytes, ${reason},
-    sha256(convert_to(old.stamp || ' ' || coalesce(old.value, ''), 'UTF8') || coalesce(old.value_bytes, '')), is_drop)
+    sha256(convert_to(old.stamp || ' ' || coalesce(old.value, ''), 'UTF8') || coalesce(old.value_bytes, '')), is_drop,
+    former)
   on conflict (site, key, digest) do update
-  set (reason, is_dropped, archived_at) = (excluded.reason, true, now())
+  set (reason, former_reason, is_dropped, archived_at) = (excluded.reason, excluded.former_reason, true, now())
   where excluded.is_dropped and known.is_dropped is not true`;
+
+const MARKS = `decode('${Buffer.from(MARK_KEYS).toString('hex')}', 'hex')`;
 
 /** Set during an erasure, which must succeed even if the archive refuses the value. */
 const IS_ERASING = 'barista.is_erasing';
@@ -68,16 +105,21 @@ const TRIGGERS = `
 create or replace function hub.archive_row() returns trigger language plpgsql security definer
 set search_path = pg_catalog, pg_temp as $$
 declare prefixes text[]; exact bytea; parsed jsonb; why text := 'rejected'; site_copy integer; is_drop boolean;
+  site_rejections jsonb; former text; deleted_by text;
 begin
   if current_setting('${IS_ERASING}', true) = 'on' then return null; end if;
-  select archive, copy into prefixes, site_copy from hub.sites where site = old.site;
+  exact := coalesce(old.key_bytes, convert_to(old.key, 'UTF8'));
+  if position(${MARKS} in exact) = 1 then return null; end if;
+  select archive, copy, rejections into prefixes, site_copy, site_rejections from hub.sites where site = old.site;
   if tg_op = 'DELETE' then
     -- A page has stored the record of its delete by now. A sweep stores none.
-    select is_dropped into is_drop from hub.states
+    select is_dropped, stamp into is_drop, deleted_by from hub.states
     where site = old.site and key = old.key and changed = ${CHANGE} and not is_rejected;
     if not found and old.copy < site_copy then is_drop := false; end if;
+    if deleted_by is not null and is_drop is not true then ${keepDisplaced('deleted_by')}; end if;
   elsif tg_nargs > 0 then
     if new.kind = 'dropped' or (new.is_dropped and new.changed = ${CHANGE}) then prefixes := array['']; end if;
+  elsif new.replacements <= ${DISPLACED_HOURLY_MAX} then ${keepDisplaced('new.stamp')};
   end if;
   if is_drop then prefixes := array[''];
   elsif prefixes is null then
@@ -85,14 +127,17 @@ begin
     prefixes := array[''];
   end if;
 
-  exact := coalesce(old.key_bytes, convert_to(old.key, 'UTF8'));
-  if position(decode('${Buffer.from(MARK_KEYS).toString('hex')}', 'hex') in exact) = 1 or not exists (
+  if not exists (
     select from unnest(prefixes) as prefix where position(convert_to(prefix, 'UTF8') in exact) = 1
   ) then return null; end if;
 
   if tg_nargs = 0 then
     parsed := old.json;
     why := case when old.expires <= now() then 'expired' when tg_op = 'DELETE' then 'deleted' else 'replaced' end;
+    if site_rejections is not null and hub.is_rejected(old.stamp, site_rejections) then
+      former := why;
+      why := 'rejected';
+    end if;
   elsif exists (
     select from hub.values where site = old.site and key = old.key
       and (value, value_bytes) is not distinct from (old.value, old.value_bytes)
@@ -117,8 +162,9 @@ drop trigger if exists barista_archive_deleted on hub.values;
 create trigger barista_archive_deleted after delete on hub.values for each row execute function hub.archive_row();
 drop trigger if exists barista_archive_replaced on hub.values;
 create trigger barista_archive_replaced after update on hub.values for each row
-  when ((new.value, new.value_bytes) is distinct from (old.value, old.value_bytes)
-    or (old.expires <= now() and new.stamp <> old.stamp and new.expires is distinct from old.expires))
+  when (((new.value, new.value_bytes) is distinct from (old.value, old.value_bytes)
+      or (old.expires <= now() and new.stamp <> old.stamp and new.expires is distinct from old.expires))
+    and (old.key_bytes is null or position(${MARKS} in old.key_bytes) <> 1))
   execute function hub.archive_row();
 drop trigger if exists barista_archive_rejected on hub.states;
 create trigger barista_archive_rejected after update on hub.states for each row
@@ -141,6 +187,7 @@ begin
   with archived as (delete from hub.archive where site = of_site and key = of_key returning true),
     refused as (delete from hub.unarchived where site = of_site and key = of_key returning true)
   select count(*) into removed from (table archived union all table refused) as versions;
+  delete from hub.displaced where site = of_site and key = of_key;
   removed := removed + num_nonnulls(stored.key, other.value, other.value_bytes);
 
   if stored.key is null or other.is_rejected then
@@ -206,4 +253,4 @@ begin
   end loop;
 end $$;`;
 
-export const ARCHIVE = [TABLE, UNARCHIVED, TRIGGERS, ERASE_KEY, RETRY_ARCHIVE, SWEEP_EACH].join('\n');
+export const ARCHIVE = [TABLE, UNARCHIVED, REJECTIONS, TRIGGERS, ERASE_KEY, RETRY_ARCHIVE, SWEEP_EACH].join('\n');

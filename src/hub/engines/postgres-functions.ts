@@ -74,7 +74,9 @@ const putValues = (rows: string): string => `
   on conflict (site, key) do update
   set (value, value_bytes, json, stamp, expires, state, copy) =
       (excluded.value, excluded.value_bytes, excluded.json, excluded.stamp, excluded.expires, excluded.state, excluded.copy),
-    changed = ${ifChanged('changed')}, changed_at = ${ifChanged('changed_at')}
+    changed = ${ifChanged('changed')}, changed_at = ${ifChanged('changed_at')},
+    replacements = case when old.changed_at >= (select date_trunc('hour', now(), 'UTC')) then old.replacements else 0 end
+      + ((old.value, old.value_bytes) is distinct from (excluded.value, excluded.value_bytes))::integer
   where (${version('old')}) is distinct from (${version('excluded')})`;
 
 /** Head office prunes by the kind `deleted`, so a drop is stored with that kind too. */

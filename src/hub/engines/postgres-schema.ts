@@ -1,5 +1,6 @@
 import { DEFAULT_FEED, SCHEMA_REVISION, SCHEMA_VERSION } from '../engine.js';
 import { ARCHIVE } from './postgres-archive.js';
+import { DISPLACED_TABLE } from './postgres-displaced.js';
 import { CHANGE, FUNCTIONS } from './postgres-functions.js';
 
 /** The tables of release 0.2.0. `create schema if not exists` would need a privilege even if the schema exists. */
@@ -136,9 +137,13 @@ drop trigger if exists barista_truncated on hub.values;
 create trigger barista_truncated after truncate on hub.values execute function hub.note_truncate();
 `;
 
-/** The third revision has added the archive, the fourth revocations, and the fifth drops and refusals. */
+/** Revision 3 has added the archive, 4 revocations, 5 drops and refusals, and 6 the marks of rejected writes, the
+ * displaced values and the generations of tokens. */
 const LATER_REVISIONS = `
 alter table hub.sites add column if not exists revocations text;
+alter table hub.sites add column if not exists token_generation bigint;
+create table if not exists hub.token_key (key text not null);
+insert into hub.token_key select gen_random_uuid()::text || gen_random_uuid() where not exists (table hub.token_key);
 alter table hub.states add column if not exists is_dropped boolean;
 alter table hub.unknown_sites add column if not exists reason text;
 create or replace view hub.changes as
@@ -149,6 +154,7 @@ create or replace view hub.changes as
   select site, key, true, null, null, stamp, null, key_bytes, null, changed, changed_at, is_dropped is true
   from hub.states as gone
   where changed is not null and not exists (select from hub.values where site = gone.site and key = gone.key);
+${DISPLACED_TABLE}
 ${FUNCTIONS}
 ${ARCHIVE}
 insert into hub.schema_revision values (${SCHEMA_REVISION}) on conflict do nothing;
@@ -160,4 +166,5 @@ select pg_advisory_xact_lock(hashtext('barista hub init'));
 ${revision < 2 ? FIRST_REVISION + SECOND_REVISION : ''}
 ${LATER_REVISIONS}
 ${revision < 3 ? grantsOn('hub.archive') : ''}
-${revision < 4 ? grantsOn('hub.unarchived') : ''}`;
+${revision < 4 ? grantsOn('hub.unarchived') : ''}
+${revision < 6 ? grantsOn('hub.displaced, hub.token_key') : ''}`;

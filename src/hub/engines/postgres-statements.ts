@@ -1,4 +1,5 @@
 import { PAGE_BYTES_MAX, PAGE_ROWS_MAX, SWEEP_ROWS_MAX, UNKNOWN_SITES_MAX } from '../limits.js';
+import { DISPLACED_STATEMENTS } from './postgres-displaced.js';
 import { CHANGE, isSetAside } from './postgres-functions.js';
 
 /** A gap in the numbers of a feed is remembered for a year. */
@@ -7,6 +8,7 @@ const GAP_KEPT_US = 365 * 86_400_000_000;
 const milliseconds = (column: string): string => `round(extract(epoch from ${column}) * 1000)::float8`;
 
 const CREDENTIALS = `site as name, token_hash as "tokenHash", authority,
+  coalesce(token_generation, ${milliseconds('registered_at')}, 0) as "tokenGeneration",
   coalesce(${milliseconds('registered_at')}, 0) as "registeredAt"`;
 export const SITE = `${CREDENTIALS}, coalesce(cluster, site) as cluster, renamed_from as "renamedFrom", feeds,
   prefixes::json, report::json, archive as archived, revocations::json,
@@ -15,7 +17,8 @@ export const SITE = `${CREDENTIALS}, coalesce(cluster, site) as cluster, renamed
 const CONTACT = `site, report::json, ${milliseconds('first_at')} as "firstAt", ${milliseconds('contact_at')} as "contactAt",
   ${milliseconds('caught_up_at')} as "caughtUpAt"`;
 const ROW = `key, key_bytes, value, value_bytes, stamp, ${milliseconds('expires')} as expires`;
-const ARCHIVED = 'key, value, json, stamp, expires, key_bytes, value_bytes, reason, archived_at, digest, is_dropped';
+const ARCHIVED =
+  'key, value, json, stamp, expires, key_bytes, value_bytes, reason, archived_at, digest, is_dropped, former_reason';
 const VALUE_SIZE = 'octet_length(key) + coalesce(octet_length(value), octet_length(value_bytes), 0)';
 const ENTRY_SIZE = 'coalesce(octet_length(key), 0) + coalesce(octet_length(value_bytes), 0)';
 const STATE_SIZE = `coalesce(${VALUE_SIZE}, 0) + coalesce(octet_length(state), 0)`;
@@ -70,6 +73,8 @@ const ERASABLE_STATES = `(
 
 /** Each is one statement. All data are parameters. */
 export const STATEMENTS = {
+  ...DISPLACED_STATEMENTS,
+  tokenKey: 'select key from hub.token_key',
   version:
     "select max(version) as version, to_regclass('hub.schema_revision') is not null as has_revision from hub.schema_version",
   revision: 'select max(revision) as revision from hub.schema_revision',
@@ -78,10 +83,10 @@ export const STATEMENTS = {
   // Each registration is later than the last, even if the database's clock went back. A worker keeps the credentials
   // with the latest time, so it would otherwise take a revocation for the older change, and store the old token again.
   register: `with feeds as (insert into hub.feeds select unnest($2::text[]) order by 1 on conflict do nothing)
-    insert into hub.sites (site, feeds, token_hash, authority, prefixes, page, archive, registered_at)
-    values ($1, $2, $3, $4, $5, $6, $7, now())
+    insert into hub.sites (site, feeds, token_hash, authority, prefixes, page, archive, token_generation, registered_at)
+    values ($1, $2, $3, $4, $5, $6, $7, $8, now())
     on conflict (site) do update set feeds = $2, token_hash = $3, authority = $4, prefixes = $5,
-      archive = coalesce($7, sites.archive),
+      archive = coalesce($7, sites.archive), token_generation = $8,
       registered_at = greatest(now(), sites.registered_at + interval '1 ms')`,
   sites: `select ${SITE} from hub.sites order by site`,
   sitesOf: `select ${SITE} from hub.sites where site = $1 or cluster = $1 or renamed_from = $1 order by site`,
@@ -128,6 +133,7 @@ export const STATEMENTS = {
   erase: 'select removed as count, is_at_site as "isAtSite" from hub.erase_key($1, $2, $3, $4)',
   keysUnder: `select key, (array_agg(key_bytes))[1] as key_bytes, sum(count)::integer as count from (
       ${['hub.values', 'hub.archive', 'hub.unarchived'].map((table) => countsIn(table)).join(' union all ')}
+      union all ${countsIn('hub.displaced', '0')}
       union all ${countsIn(ERASABLE_STATES, "count(*) filter (where kind in ('value', 'json'))")}
     ) as counts group by key order by key limit ${PAGE_ROWS_MAX}`,
   retryArchive: 'select hub.retry_archive($1, $2) as last',
@@ -163,6 +169,10 @@ export const STATEMENTS = {
     ) select last from next`,
   sweepEach: 'select hub.sweep_each($1, $2)',
   get: `select ${ROW} from hub.values where site = $1 and key = $2`,
+  ageOf: `select ${milliseconds('now() - changed_at')} as age from hub.values where site = $1 and key = $2`,
+  displaced: `select ${ROW}, state from hub.displaced
+    where site = $1 and key = $2 and hub.is_rejected(displaced_by, $3) and not hub.is_rejected(stamp, $3)
+    order by displaced_at desc limit 1`,
   lastArchived: `select ${ROW} from hub.archive where site = $1 and key = $2 and reason <> 'rejected'
     order by archived_at desc limit 1`,
   rows: paged(`select ${ROW} from hub.values where site = $1 and key > $2`, 'key', VALUE_SIZE),

@@ -1,5 +1,6 @@
 import pg from 'pg';
 import { BaristaError } from '../../base/errors.js';
+import type { StampRanges } from '../engine.js';
 import {
   type Contact,
   type Credentials,
@@ -21,7 +22,7 @@ import {
   type Site,
   type Tombstone,
 } from '../engine.js';
-import { PAGE_ROWS_MAX } from '../limits.js';
+import { PAGE_ROWS_MAX, SWEEP_ROWS_MAX } from '../limits.js';
 import { CommitQueue, type SitePage } from './commit-queue.js';
 import { arrayOf, BYTEA, keyArraysOf, keyColumnOf, pageArraysOf, prefixColumnOf, TEXT } from './postgres-columns.js';
 import { PAGE_PARAMETERS, parameters, SERVER_TROUBLE } from './postgres-functions.js';
@@ -96,9 +97,26 @@ export class PostgresEngine implements Engine {
     await this.#query('probe');
   }
 
-  async register(site: string, { feeds, tokenHash, authority, prefixes, archive }: NewRegistration): Promise<void> {
+  async register(site: string, registration: NewRegistration): Promise<void> {
+    const { feeds, tokenHash, tokenGeneration, authority, prefixes, archive } = registration;
     const sent = prefixes && JSON.stringify(prefixes);
-    await this.#query('register', site, feeds, tokenHash, authority, sent, newPageId(), archive ?? null);
+    await this.#query(
+      'register',
+      site,
+      feeds,
+      tokenHash,
+      authority,
+      sent,
+      newPageId(),
+      archive ?? null,
+      tokenGeneration,
+    );
+  }
+
+  async tokenKey(): Promise<string> {
+    const [found] = await this.#query<{ key: string }>('tokenKey');
+    if (found === undefined) throw new BaristaError('ERR_ENGINE', 'the table hub.token_key is empty');
+    return found.key;
   }
 
   async saveRevocations(site: string, revocations: Revocations): Promise<void> {
@@ -144,6 +162,10 @@ export class PostgresEngine implements Engine {
     // The archive is last, because removing the values adds to it.
     if ((await this.#query('moveArchive', from, to)).length > 0) return true;
     if ((await this.#query('moveUnarchived', from, to)).length > 0) return true;
+    const displaced = await (to === null
+      ? this.#query('removeDisplaced', from)
+      : this.#query('moveDisplaced', from, to));
+    if (displaced.length > 0) return true;
     await (to === null ? this.#query('removeSite', from) : this.#query('endRename', from, to));
     return false;
   }
@@ -187,6 +209,10 @@ export class PostgresEngine implements Engine {
       await this.#retry(site, '', true, LOCKED_ROWS_MAX);
   }
 
+  async pruneDisplaced(): Promise<boolean> {
+    return (await this.#query('pruneDisplaced')).length === SWEEP_ROWS_MAX;
+  }
+
   async sweep(site: string, after: string): Promise<string | null> {
     const sweep = (): Promise<readonly { last: string | null }[]> => this.#query('sweep', site, after);
     const [swept] = await sweep().catch(async (thrown) => {
@@ -211,6 +237,16 @@ export class PostgresEngine implements Engine {
 
   async get(site: string, key: string): Promise<Row | null> {
     return (await this.#query<StoredRow>('get', site, keyColumnOf(key))).map(rowOf)[0] ?? null;
+  }
+
+  async ageOf(site: string, key: string): Promise<number | null> {
+    return (await this.#query<{ age: number | null }>('ageOf', site, keyColumnOf(key)))[0]?.age ?? null;
+  }
+
+  async displaced(site: string, key: string, ranges: StampRanges): Promise<Row | null> {
+    return (
+      (await this.#query<StoredRow>('displaced', site, keyColumnOf(key), JSON.stringify(ranges))).map(rowOf)[0] ?? null
+    );
   }
 
   async lastArchived(site: string, key: string): Promise<Row | null> {

@@ -16,7 +16,7 @@ export class DropRelay {
     this.#open = open;
   }
 
-  async ask(call: 'holds' | 'resend', rows: readonly Row[]): Promise<Holdings> {
+  async ask(call: 'holds' | 'resend', rows: readonly Row[], minAgeMs?: number): Promise<Holdings> {
     if (rows.length === 0) return { held: [] };
     if (rows.length > HELD_KEYS_MAX)
       throw new BaristaError('ERR_OPTION', `the hub confirms at most ${HELD_KEYS_MAX} keys in one call`);
@@ -28,7 +28,7 @@ export class DropRelay {
     const asked = this.#last.then(() => {
       if (this.#isClosed) throw new BaristaError('ERR_CLOSED', 'the replica was closed');
       this.#link ??= this.#open();
-      return this.#link.call({ call }, rows);
+      return this.#link.call({ call, minAgeMs }, rows);
     });
     this.#last = asked.catch(() => undefined);
     try {

@@ -2,7 +2,9 @@ import { type Origin, replicaIdOf } from '../../base/ids.js';
 import { assert } from '../../base/outcome.js';
 import { stampsOf } from '../../kv/core/keys/summary.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
+import { withDisplaced } from '../displaced.js';
 import { type Engine, kindOf, type Row, type Site } from '../engine.js';
+import { PAGE_BYTES_MAX } from '../limits.js';
 import { adoptMarkers } from './editions/markers.js';
 import { appliedOf } from './feeds.js';
 import { HISTORY_KEY, historyOf } from './history.js';
@@ -41,7 +43,11 @@ export async function restoreRows(engine: Engine, site: Site, store: LocalStore)
   const recovery = new Recovery(store, view);
   let keys = 0;
   await eachPage(async (rows) => {
-    assert(recovery.take(rows), 'an empty replica has no fork with the hub');
+    for (let left = rows; left.length > 0;) {
+      const taken = await withDisplaced(engine, site, left, PAGE_BYTES_MAX);
+      assert(recovery.take(taken.rows), 'an empty replica has no fork with the hub');
+      left = left.slice(taken.count);
+    }
     const utc = store.utc ?? 0;
     keys += rows.filter((row) => kindOf(row) === 'value' && (row.expires === null || row.expires > utc)).length;
     await store.settle();

@@ -10,7 +10,7 @@ import type { LocalStore } from './local-store.js';
 /** The revocations that a replica with certificates has received. */
 export interface SitePermissions {
   isRevoked(replica: string): boolean;
-  /** The signed records about revoked replicas and keys, newest first. `textOf` reads a key of the store. */
+  /** The signed records about restricted or revoked replicas and keys, newest first. `textOf` reads a key of the store. */
   records(textOf: (key: string) => string | null): readonly string[];
   /** The one of these records that has lifted the revocation of a replica; null if there is none. */
   liftAmong(records: readonly string[], replica: string): string | null;

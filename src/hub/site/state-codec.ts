@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter } from '../../base/byte-codec.js';
 import { hashText } from '../../base/hash.js';
+import type { Origin } from '../../base/ids.js';
 import { latestTimeOf } from '../../kv/core/anti-entropy/key-exchange.js';
 import { renaming, rewriteBase } from '../../kv/core/forks/rewrite.js';
 import { startOf } from '../../kv/core/keys/key-history.js';
@@ -56,6 +57,12 @@ export function tombstoneOf(row: Row): Tombstone | undefined {
 export function stampsIn(row: Row): readonly AcceptStamp[] {
   const [state] = validStateIn(row);
   return state === undefined ? [] : stampsOf(state);
+}
+
+/** The last write to a row's key; null if the row names none. */
+export function stampOfRow({ stamp }: Row): AcceptStamp | null {
+  const [, time, origin] = /^([1-9]\d{0,15})@(.+)$/s.exec(stamp) ?? [];
+  return origin === undefined ? null : { origin: origin as Origin, acceptTime: Number(time) };
 }
 
 function validStateIn(row: Row): ReturnType<typeof decoded> {

@@ -273,6 +273,7 @@ export class Uplink {
     if (view.lacking().size === 0) {
       if (this.#phase.kind === 'recovering') this.#enter({ kind: 'standing-by', view });
     } else if (this.#phase.kind !== 'recovering' && this.#mustRecover(view)) {
+      if (view.isStranger) this.#lag.arrival.adopt(view);
       this.#enter({ kind: 'recovering', view, recovery: new Recovery(this.#store, view) });
     }
     if (this.#phase.kind !== 'recovering') return false;

@@ -1,4 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
+import { withDisplaced } from '../displaced.js';
 import { type Engine, type Report, type Revocations, type Row, reporterOf, type Site } from '../engine.js';
 import { PAGE_ROWS_MAX } from '../limits.js';
 import { digestOfRevocations, type Message, malformed, type Peer, type Replies, type Request } from '../protocol.js';
@@ -12,7 +13,7 @@ const SCANNED_PAGES_MAX = 16;
 
 export type AnsweringEngine = FeedEngine &
   HoldingEngine &
-  Pick<Engine, 'site' | 'report' | 'contacts' | 'sweep' | 'states'>;
+  Pick<Engine, 'site' | 'report' | 'contacts' | 'sweep' | 'states' | 'displaced'>;
 
 export type Answer = Message<Replies[keyof Replies]> & {
   /** The reasons of the rows that a commit has set aside. */
@@ -59,12 +60,17 @@ export async function answer(request: Request, rows: readonly Row[], caller: Cal
     }
     case 'scan': {
       const { next, found } = await scan(engine, name, request);
-      return { head: { next, position: check(await engine.site(name)).position }, rows: found };
+      const { rows: all, count } = await withDisplaced(engine, caller.site, found, request.bytesMax);
+      const last = count < found.length ? (found[count - 1] as Row).key : next;
+      return { head: { next: last, position: check(await engine.site(name)).position }, rows: all };
     }
     case 'holds':
-      return { head: await holdingsOf(engine, check(await engine.site(name)), rows), rows: [] };
+      return { head: await holdingsOf(engine, check(await engine.site(name)), rows, request.minAgeMs), rows: [] };
     case 'resend':
-      return { head: await resend(engine, async () => check(await engine.site(name)), rows), rows: [] };
+      return {
+        head: await resend(engine, async () => check(await engine.site(name)), rows, request.minAgeMs),
+        rows: [],
+      };
     case 'revocations':
       if (caller.revoke === undefined) throw malformed('unknown call');
       return { head: await caller.revoke(request, check(await engine.site(name))), rows: [] };

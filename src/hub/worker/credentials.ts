@@ -1,4 +1,4 @@
-import { createHash, randomBytes, type X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import { checkId } from '../../base/checks.js';
@@ -10,10 +10,12 @@ import { subjectOf } from '../../net/tls/subject.js';
 import type { Engine, Site } from '../engine.js';
 import { CERTIFICATE_HEADER, LIFT_HEADER, SITE_HEADER } from '../protocol.js';
 import { certificateIn } from './revocations.js';
+import { hashOfToken } from './tokens.js';
 
 /** The cluster that a connection claims to be of, and its evidence. */
 export interface Claim {
   readonly cluster: string;
+  readonly token?: string | undefined;
   readonly tokenHash: string | null;
   /** The client's certificate and its issuers. The TLS handshake has proved that the client has its key. */
   readonly chain: readonly X509Certificate[];
@@ -23,15 +25,6 @@ export interface Claim {
   readonly lift?: string | undefined;
 }
 
-export function newToken(): string {
-  return `site_${randomBytes(32).toString('base64url')}`;
-}
-
-/** The engine stores only this hash, so its readers cannot impersonate a site. */
-export function hashOfToken(token: string): string {
-  return createHash('sha256').update(token).digest('hex');
-}
-
 /** Throws ERR_DENIED if the request names no valid site. */
 export function claimOf({ headers, socket }: IncomingMessage): Claim {
   const token = /^Bearer (.+)$/.exec(headers.authorization ?? '')?.[1];
@@ -39,6 +32,7 @@ export function claimOf({ headers, socket }: IncomingMessage): Claim {
   const lift = headers[LIFT_HEADER];
   return {
     cluster: siteIn(String(headers[SITE_HEADER] ?? '')),
+    token,
     tokenHash: token === undefined ? null : hashOfToken(token),
     chain: presented === undefined ? [] : chainOfPeer(presented),
     shown: presented ?? certificateIn(headers[CERTIFICATE_HEADER]),

@@ -1,23 +1,29 @@
 import { sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
-import type { Origin } from '../../base/ids.js';
 import { quoted } from '../../base/printable.js';
-import type { AcceptStamp } from '../../kv/core/model/write.js';
+import { HYBRID_TICKS_PER_MS } from '../../kv/core/time/clock.js';
 import type { Engine, Row, Site } from '../engine.js';
+import { DROP_AGE_MS_DEFAULT } from '../limits.js';
 import { digestOfValue, type Holdings } from '../protocol.js';
 import { decodeCursor } from '../site/cursor.js';
+import { stampOfRow } from '../site/state-codec.js';
 
 /* Tells a site which of its values it may drop. */
 
-export type HoldingEngine = Pick<Engine, 'get' | 'statesOf' | 'lastArchived' | 'commit'>;
+export type HoldingEngine = Pick<Engine, 'get' | 'ageOf' | 'statesOf' | 'lastArchived' | 'commit'>;
 
 /** How often a resend tries to get between two pages of a busy site. */
 const RESEND_ATTEMPTS_MAX = 5;
 
-type Holding = 'held' | 'lacking' | 'removed';
+type Holding = 'held' | 'young' | 'lacking' | 'removed';
 
 /** Compares digests with the hub's values. A value that is set aside does not count, since head office cannot query it. */
-export async function holdingsOf(engine: HoldingEngine, site: Site, digests: readonly Row[]): Promise<Holdings> {
+export async function holdingsOf(
+  engine: HoldingEngine,
+  site: Site,
+  digests: readonly Row[],
+  minAgeMs = DROP_AGE_MS_DEFAULT,
+): Promise<Holdings> {
   const archived = site.archived ?? [];
   const lost = digests.find(({ key }) => !archived.some((prefix) => key.startsWith(prefix)));
   if (lost !== undefined) {
@@ -30,10 +36,17 @@ export async function holdingsOf(engine: HoldingEngine, site: Site, digests: rea
   const found: Holding[] = [];
   for (const asked of digests) {
     const current = await engine.get(site.name, asked.key);
-    if (current !== null) found.push(matches(current, asked) ? 'held' : 'lacking');
-    else found.push(wasReceived(asked) ? await holdingOfGone(engine, site.name, asked) : 'lacking');
+    if (current === null) found.push(wasReceived(asked) ? await holdingOfGone(engine, site.name, asked) : 'lacking');
+    else if (!matches(current, asked)) found.push('lacking');
+    else found.push(minAgeMs > 0 && (await ageOf(engine, site.name, current)) < minAgeMs ? 'young' : 'held');
   }
-  return { held: found.map((it) => it === 'held'), removed: found.map((it) => it === 'removed') };
+  const are = (holding: Holding): readonly boolean[] => found.map((it) => it === holding);
+  return { held: are('held'), young: are('young'), removed: are('removed') };
+}
+
+/** Rows of earlier revisions may have no time of arrival. That of their write is the best estimate. */
+async function ageOf(engine: HoldingEngine, site: string, row: Row): Promise<number> {
+  return (await engine.ageOf(site, row.key)) ?? Date.now() - (stampOfRow(row)?.acceptTime ?? 0) / HYBRID_TICKS_PER_MS;
 }
 
 /**
@@ -44,11 +57,12 @@ export async function resend(
   engine: HoldingEngine,
   readSite: () => Promise<Site>,
   values: readonly Row[],
+  minAgeMs?: number,
 ): Promise<Holdings> {
   const digests = values.map((row) => ({ ...row, value: row.value && digestOfValue(row.value) }));
   for (let attempt = 0; ; attempt++) {
     const site = await readSite();
-    const holdings = await holdingsOf(engine, site, digests);
+    const holdings = await holdingsOf(engine, site, digests, minAgeMs);
     const rows = values
       .filter(({ value }, i) => value !== null && holdings.removed?.[i] === true)
       .map(({ key, value, stamp }) => ({ key, value, stamp, expires: null }));
@@ -66,7 +80,7 @@ async function holdingOfGone(engine: HoldingEngine, site: string, asked: Row): P
 
   const last = await engine.lastArchived(site, asked.key);
   if (last === null) return record?.state === undefined ? 'removed' : 'lacking';
-  const isLater = (stampIn(last)?.acceptTime ?? 0) > (stampIn(asked)?.acceptTime ?? 0);
+  const isLater = (stampOfRow(last)?.acceptTime ?? 0) > (stampOfRow(asked)?.acceptTime ?? 0);
   if (matches(last, asked) || isLater) return 'held';
   return record?.state === undefined ? 'removed' : 'lacking';
 }
@@ -79,13 +93,8 @@ function matches({ value }: Row, { value: digest }: Row): boolean {
 function receivedAt({ position, prefixes }: Site): (row: Row) => boolean {
   const cursor = position.cursor === null ? null : decodeCursor(position.cursor);
   return (row) => {
-    const stamp = stampIn(row);
+    const stamp = stampOfRow(row);
     const isSent = [prefixes, cursor?.prefixes].every((some) => some?.some((it) => row.key.startsWith(it)) !== false);
     return isSent && stamp !== null && cursor?.seen?.includes(stamp) === true;
   };
-}
-
-function stampIn({ stamp }: Row): AcceptStamp | null {
-  const [, time, origin] = /^([1-9]\d{0,15})@(.+)$/s.exec(stamp) ?? [];
-  return origin === undefined ? null : { origin: origin as Origin, acceptTime: Number(time) };
 }

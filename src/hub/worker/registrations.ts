@@ -30,9 +30,9 @@ export class Registrations {
   /** Returns the site with its latest credentials. If the engine has lost them, they are stored again. */
   current(site: Site): Site {
     this.#note(site);
-    const { tokenHash, authority } = this.#latest.get(site.name) ?? site;
+    const { tokenHash, tokenGeneration, authority } = this.#latest.get(site.name) ?? site;
     if (tokenHash === site.tokenHash && authority === site.authority) return site;
-    const repaired = { ...site, tokenHash, authority };
+    const repaired = { ...site, tokenHash, tokenGeneration, authority };
     void this.#repair(repaired).catch((thrown) => {
       const what = "cannot repeat a change of the site's credentials, so other workers may accept the old ones";
       this.#log.warn({ site: site.name }, `${what}: ${messageOf(thrown)}`);
@@ -49,17 +49,18 @@ export class Registrations {
     // The caller may have read the site just before a registration that this worker knows already.
     const stored = await this.#engine.site(site.name);
     if (stored === null || stored.registeredAt >= (this.#latest.get(site.name)?.registeredAt ?? 0)) return;
-    await this.#engine.register(site.name, { ...stored, tokenHash: site.tokenHash, authority: site.authority });
+    const { tokenHash, tokenGeneration, authority } = site;
+    await this.#engine.register(site.name, { ...stored, tokenHash, tokenGeneration, authority });
     this.#log.warn(
       { site: site.name },
       "the hub's database had lost a change of the site's credentials, which was repeated",
     );
   }
 
-  #note({ name, tokenHash, authority, registeredAt }: Credentials): void {
+  #note({ name, tokenHash, tokenGeneration, authority, registeredAt }: Credentials): void {
     const known = this.#latest.get(name);
     if (registeredAt < (known?.registeredAt ?? 0)) return;
     const ends = known?.authority === authority ? known.ends : endOfPem(authority ?? undefined);
-    this.#latest.set(name, { name, tokenHash, authority, registeredAt, ends });
+    this.#latest.set(name, { name, tokenHash, tokenGeneration, authority, registeredAt, ends });
   }
 }

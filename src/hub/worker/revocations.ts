@@ -1,4 +1,5 @@
 import { X509Certificate } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { BaristaError } from '../../base/errors.js';
 import { baseIdOf, compareKeys, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { ORIGINS_MAX } from '../../base/limits.js';
@@ -22,6 +23,8 @@ export interface Verdicts {
    * for any revoked key of the ID.
    */
   revokedAt(id: string, certificate: X509Certificate | 'unknown' | null): number | null;
+  /** The prefixes that a restricted replica may write; null if it may write all keys. */
+  prefixesOf(id: string): readonly string[] | null;
 }
 
 /** Reads the records of a site's CA. Their format belongs to a higher layer. */
@@ -31,6 +34,19 @@ export interface RecordRules {
   /** Orders valid records, newest first. */
   sorted(records: readonly string[]): readonly string[];
   verdicts(records: readonly string[]): Verdicts;
+}
+
+/** Returns rules that parse the same records only once. A connection asks with each page. */
+export function withLastVerdicts(rules: RecordRules): RecordRules {
+  let last: { readonly records: readonly string[]; readonly verdicts: Verdicts } | null = null;
+  return {
+    ...rules,
+    verdicts(records) {
+      if (last === null || !isDeepStrictEqual(last.records, records))
+        last = { records, verdicts: rules.verdicts(records) };
+      return last.verdicts;
+    },
+  };
 }
 
 /** Throws ERR_DENIED if the site has revoked this replica or its key. */

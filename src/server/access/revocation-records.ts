@@ -9,7 +9,7 @@ import { type CertificateRecord, chainOf, type StoredCertificate, storedCertific
 import { currentRecords, type StoredRecord, storedRecord, subjectKey } from './current-records.js';
 import { keyOf, partsOfValue, RECORD_BYTES_MAX, RESERVED } from './record.js';
 
-/* The signed records that revoke replicas or their keys, as a site and its hub exchange them: each value as a text. */
+/* The signed records that restrict or revoke replicas or their keys, as a site and its hub exchange them: each value as a text. */
 
 interface Read {
   readonly key: string;
@@ -41,7 +41,7 @@ export function sitePermissions(control: AccessControl): SitePermissions {
       const keys = signed.all();
       if (cached?.keys === keys) return cached.records;
       const texts = keys.filter((key) => !key.startsWith(`${RESERVED}user/`)).map((key) => textOf(key) ?? '');
-      const records = RECORD_RULES.sorted(aboutRevoked(allOf(texts)));
+      const records = RECORD_RULES.sorted(aboutLimited(allOf(texts)));
       // A record applies from its arrival, but can be read only once its sync has claimed it.
       cached = texts.includes('') ? null : { keys, records };
       return records;
@@ -50,7 +50,8 @@ export function sitePermissions(control: AccessControl): SitePermissions {
       if (control.isRevoked(replica)) return null;
       const name = baseIdOf(replica as ReplicaId);
       const own = allOf(records).filter(({ stored }) => 'record' in stored && stored.record.name === name);
-      return own.at(-1)?.text ?? null;
+      const wasRevoked = own.some(({ stored }) => 'record' in stored && stored.record.grants.replicate.length === 0);
+      return wasRevoked ? (own.at(-1)?.text ?? null) : null;
     },
     newKeyOf(text) {
       const key = readOf(text, null, [])?.key;
@@ -60,14 +61,14 @@ export function sitePermissions(control: AccessControl): SitePermissions {
   };
 }
 
-/** Omits the replicas that were only restricted. The later records of a revoked one may lift its revocation. */
-function aboutRevoked(all: readonly Read[]): readonly string[] {
-  const revoked = new Set(
+/** Omits the replicas that could always write all keys. The later records of the others may lift their limits. */
+function aboutLimited(all: readonly Read[]): readonly string[] {
+  const limited = new Set(
     all.flatMap(({ stored }) =>
-      'record' in stored && stored.record.grants.replicate.length === 0 ? stored.record.name : [],
+      'record' in stored && !stored.record.grants.replicate.includes('') ? stored.record.name : [],
     ),
   );
-  return all.filter(({ stored }) => !('record' in stored) || revoked.has(stored.record.name)).map(({ text }) => text);
+  return all.filter(({ stored }) => !('record' in stored) || limited.has(stored.record.name)).map(({ text }) => text);
 }
 
 /** The hub has verified the records when it took them, so they still apply after the site has rotated its CA. */
@@ -91,6 +92,10 @@ function verdictsOf(records: readonly string[]): Verdicts {
     revokedAt(id, certificate) {
       const times = [...ofId(id), ...(certificate === null ? [] : ofKey(id, certificate))];
       return times.length === 0 ? null : Math.min(...times);
+    },
+    prefixesOf(id) {
+      const prefixes = current.get(subjectKey('replica', id))?.record.grants.replicate;
+      return prefixes === undefined || prefixes.includes('') ? null : prefixes;
     },
   };
 }

@@ -45,7 +45,7 @@ export class ModelEngine implements AnsweringEngine {
 
   constructor(now: () => number, prefixes: readonly string[] | null, feeds: readonly string[]) {
     const position = { page: 'first', cursor: null, copy: 0, isWhole: false };
-    const registration = { feeds, tokenHash: 'hash', authority: null, prefixes, registeredAt: 0 };
+    const registration = { feeds, tokenGeneration: 0, tokenHash: 'hash', authority: null, prefixes, registeredAt: 0 };
     const unheard = { report: null, contactAt: null, caughtUpAt: null };
     const site = { name: SITE, cluster: SITE, renamedFrom: null, position, ...registration, ...unheard };
     const empty = feeds.map((feed): [string, Feed] => [feed, { entries: new Map(), issued: [] }]);
@@ -121,6 +121,14 @@ export class ModelEngine implements AnsweringEngine {
   async get(_site: string, key: string): Promise<Row | null> {
     const row = this.data.rows.get(key);
     return row !== undefined && kindOf(row) === 'value' ? row : null;
+  }
+
+  async ageOf(): Promise<number | null> {
+    return null;
+  }
+
+  async displaced(): Promise<Row | null> {
+    return null;
   }
 
   async lastArchived(): Promise<Row | null> {

@@ -2,11 +2,13 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } f
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { promised } from '../../src/base/outcome.js';
 import { openDevice } from '../../src/device/node/library.js';
 import { forgetReplica, retryRows } from '../../src/hub/admin.js';
 import { isBehind } from '../../src/hub/status.js';
 import { Procedures } from '../../src/kv/machine/procedures.js';
 import { restoreSite } from '../../src/server/backup/restore-site.js';
+import { refusalOfDiscovered } from '../../src/server/discovery/start.js';
 import { MISSING } from '../group/postgres/installed.js';
 import { freePort } from '../support/ports.js';
 import { Chain, compactAll, lowerLimits, PATIENT, untilHas, writeMany } from './chain.js';
@@ -330,6 +332,54 @@ describe.skipIf(MISSING !== null)('a site whose replicas diverge from its hub', 
     await restored.session.increment('stock', -1);
     await untilHas(await chain.replica('shop', 'till', { ...old, peers: [restored] }), { stock: '69' });
     expect(await chain.untilSent(restored)).toEqual({ stock: '69' });
+  });
+
+  test('discovery links a restored site with a new till, and not with the site that it was to replace', async () => {
+    const chain = await newChain();
+    const lost = await chain.replica('shop', 'till');
+    await lost.session.put('sale', 'tea');
+    await chain.untilSent(lost);
+    lost.uplink.close();
+    const late = await chain.replica('shop', 'late', { hub: null, peers: [lost] });
+    await untilHas(late, { sale: 'tea' });
+    const dataDir = join(chain.folder, 'restored');
+    await restoreSite(chain.engine, await chain.engine.site('shop'), 'new', dataDir);
+    const restored = await chain.replica('shop', 'new', { dataDir, hub: null });
+    const fresh = await chain.replica('shop', 'fresh', { hub: null });
+    const codeOf = async (own, other) =>
+      refusalOfDiscovered(own.driver, await promised((done) => other.driver.status(done)))?.code;
+
+    for (const live of [lost, late])
+      expect([await codeOf(live, restored), await codeOf(restored, live)]).toEqual([
+        'ERR_NOT_LINKED',
+        'ERR_NOT_LINKED',
+      ]);
+    expect([await codeOf(fresh, restored), await codeOf(restored, fresh)]).toEqual([undefined, undefined]);
+  });
+
+  test('discovery links two clusters for the first time, unless they have an ID in common', async () => {
+    const chain = await newChain();
+    const tillOf = async (depotId, id) => {
+      const depot = await chain.replica('shop', depotId, { hub: null });
+      const till = await chain.replica('shop', id, { hub: null, peers: [depot] });
+      await depot.session.put(id, 'x');
+      await untilHas(till, { [id]: 'x' });
+      return till;
+    };
+    const [oslo, bern, van] = [
+      await tillOf('depot', 'oslo'),
+      await tillOf('depot', 'bern'),
+      await tillOf('office', 'van'),
+    ];
+    const codeOf = async (own, other) =>
+      refusalOfDiscovered(own.driver, await promised((done) => other.driver.status(done)))?.code;
+
+    expect([await codeOf(oslo, bern), await codeOf(bern, oslo)]).toEqual([
+      'ERR_CLUSTER_MISMATCH',
+      'ERR_CLUSTER_MISMATCH',
+    ]);
+    expect(oslo.driver.unrelated.notices).toEqual([['bern', expect.stringContaining('barista link bern=')]]);
+    expect([await codeOf(oslo, van), await codeOf(van, oslo)]).toEqual([undefined, undefined]);
   });
 
   test('a restore says that the first copy was unfinished, and keeps its rows', async () => {

@@ -31,14 +31,14 @@ describe.skipIf(MISSING !== null)('a shop that drops old sales', { timeout: 300_
     return chain;
   }
 
-  /** Runs the manual's command at a replica, with a link of its own to the hub. */
+  /** Runs the manual's command at a replica, with a link of its own to the hub. The sales have only just reached the hub. */
   function drop(chain, till, more = '') {
     const [recipe] = /barista drop .*?(?=\n *```)/s.exec(pageOf('operate/hub.md'));
     const command = recipe
       .replace('barista', `${process.execPath} ${CLI}`)
       .replace('127.0.0.1:7070', `127.0.0.1:${till.listener.address.port}`);
     const uplink = `--hub ${chain.worker.at},127.0.0.1:${chain.deadPort} --hub-token-file shop-17.token`;
-    return execa('bash', ['-c', `${command} ${uplink} ${more}`], { cwd: chain.folder, reject: false });
+    return execa('bash', ['-c', `${command} ${uplink} --min-age 0s ${more}`], { cwd: chain.folder, reject: false });
   }
 
   const salesAtHub = async (chain) =>

@@ -22,6 +22,8 @@ export interface Expectation {
   readonly former?: ReplicaId | null;
   /** True if an operator has named the peer here, so that it does not matter whom the peer expects. */
   readonly isChosen?: boolean;
+  /** True if nobody has named the peer, so that it stands for all the IDs of its cluster. */
+  readonly isDiscovered?: boolean;
 }
 
 interface Refusal {
@@ -56,10 +58,11 @@ export class UnrelatedPeers {
     const { clock } = replica.terms;
     // The refusal ends as soon as the expected replica is back.
     const id = link.former ?? replicaIdOf(peer.origin);
-    const wasOther = id !== replicaIdOf(peer.origin);
+    const isExpected =
+      id !== replicaIdOf(peer.origin) || (link.isDiscovered === true && shareAnId(own.seen, peer.seen));
     this.#refusals.delete(id);
     if (own.seen.has(peer.origin) && peer.seen.has(own.origin)) return null;
-    if (!isMistaken(own, peer, clock, wasOther) && (link.isChosen || !isMistaken(peer, own, clock))) return null;
+    if (!isMistaken(own, peer, clock, isExpected) && (link.isChosen || !isMistaken(peer, own, clock))) return null;
 
     const error = unrelatedError(own, peer);
     if (this.#refusals.size === KEPT_MAX) this.#refusals.delete(this.#refusals.keys().next().value as ReplicaId);
@@ -81,9 +84,9 @@ export class UnrelatedPeers {
 
 /**
  * True if `caller` takes `called` for a replica that it has met before, and their data is unrelated. A first meeting is
- * never a mistake, since an operator has asked for it.
+ * never a mistake, since an operator has asked for it. `isExpected` says that this is none, whatever the ID of `called`.
  */
-function isMistaken(caller: Party, called: Party, clock: ClockKind, wasOther = false): boolean {
+function isMistaken(caller: Party, called: Party, clock: ClockKind, isExpected = false): boolean {
   if (called.seen.highestTime() === 0) return false;
   // If release 0.8.0 takes the caller for another replica, it meets the caller and the later incarnations of its own ID. So
   // then only writes show what the two share.
@@ -91,7 +94,7 @@ function isMistaken(caller: Party, called: Party, clock: ClockKind, wasOther = f
   const isConfused = hasNamesake(called.seen, caller);
   const found = new VersionVector(entries.filter(([it, time]) => !isConfused || time > 0 || !caller.seen.has(it)));
   // The called replica has chosen to meet the caller, or the caller expects nobody.
-  if (found.has(caller.origin) || (!wasOther && !hasNamesake(caller.seen, { ...called, seen: found }))) return false;
+  if (found.has(caller.origin) || (!isExpected && !hasNamesake(caller.seen, { ...called, seen: found }))) return false;
 
   const kin = kinship(caller.seen, found, clock);
   // Replicas that have synced only with each other are a cluster of their own, whatever their IDs.
@@ -102,6 +105,11 @@ function isMistaken(caller: Party, called: Party, clock: ClockKind, wasOther = f
 /** True if the vector lists an origin with the ID of a replica that this replica does not know. */
 function hasNamesake(seen: VersionVector, of: Party): boolean {
   return [...seen.entries()].some(([origin]) => isSameReplica(origin, of.origin) && !of.seen.has(origin));
+}
+
+function shareAnId(one: VersionVector, other: VersionVector): boolean {
+  const ids = new Set(Array.from(one.entries(), ([origin]) => replicaIdOf(origin)));
+  return [...other.entries()].some(([origin]) => ids.has(replicaIdOf(origin)));
 }
 
 /** The remedy is a part of the message, because the peer receives no advice. */

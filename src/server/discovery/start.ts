@@ -39,6 +39,11 @@ export function checkDiscovery({ id, cluster, listen, tls }: Checked): void {
   }
 }
 
+/** Returns why discovery must not link the replica with this status; null if it may. */
+export function refusalOfDiscovered(driver: Driver, theirs: Status): BaristaError | null {
+  return driver.unrelated.check(theirs, { isDiscovered: true }) ?? splitError(driver, theirs);
+}
+
 /**
  * Refuses a replica that has never synced with this one, if either has retired a member of the other. A site that
  * `barista hub restore` has made has retired the lost replicas, and they may still be running.
@@ -66,7 +71,7 @@ export function startDiscovery(listening: Address, { driver, keeper, isRevoked, 
     isExcluded: (peer) => keeper.isUnlinked(peer) || driver.isRetired(peer) || isRevoked(peer),
     isCopy: keeper.isCopy,
     knows: (origin) => driver.knows(origin),
-    refusalOf: (theirs) => driver.unrelated.check(theirs) ?? splitError(driver, theirs),
+    refusalOf: (theirs) => refusalOfDiscovered(driver, theirs),
     add: (request, done) => keeper.linkDiscovered(request, done),
   };
   // An advertised address is for peers elsewhere, such as beyond a forwarded port.

@@ -71,7 +71,7 @@ export function siteOf(stored: StoredSite): Site {
   const times = { contactAt: contactAt?.getTime() ?? null, caughtUpAt: caughtUpAt?.getTime() ?? null };
   const registration = { feeds, tokenHash, authority, prefixes, registeredAt: registeredAt?.getTime() ?? 0 };
   const { archive: archived = null, revocations = null } = stored;
-  const tokenGeneration = stored.tokenGeneration ?? registration.registeredAt;
+  const tokenGeneration = stored.tokenGeneration ?? 0;
   return {
     tokenGeneration,
     name,

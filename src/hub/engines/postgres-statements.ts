@@ -8,7 +8,7 @@ const GAP_KEPT_US = 365 * 86_400_000_000;
 const milliseconds = (column: string): string => `round(extract(epoch from ${column}) * 1000)::float8`;
 
 const CREDENTIALS = `site as name, token_hash as "tokenHash", authority,
-  coalesce(token_generation, ${milliseconds('registered_at')}, 0) as "tokenGeneration",
+  coalesce(token_generation, 0)::float8 as "tokenGeneration",
   coalesce(${milliseconds('registered_at')}, 0) as "registeredAt"`;
 export const SITE = `${CREDENTIALS}, coalesce(cluster, site) as cluster, renamed_from as "renamedFrom", feeds,
   prefixes::json, report::json, archive as archived, revocations::json,

@@ -20,7 +20,8 @@ export async function withDisplaced(
   const beyond = barred.map(([origin, upTo]) => [origin, upTo, Number.MAX_SAFE_INTEGER] as const);
 
   const all: Row[] = [];
-  let [count, bytes] = [0, 0];
+  let count = 0;
+  let bytes = 0;
   for (const row of rows) {
     if (count > 0 && bytes >= bytesMax) break;
     const former = isBarred(row) ? await engine.displaced(name, row.key, beyond) : null;

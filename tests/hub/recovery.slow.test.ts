@@ -349,11 +349,9 @@ describe.skipIf(MISSING !== null)('a site whose replicas diverge from its hub', 
     const codeOf = async (own, other) =>
       refusalOfDiscovered(own.driver, await promised((done) => other.driver.status(done)))?.code;
 
-    for (const live of [lost, late])
-      expect([await codeOf(live, restored), await codeOf(restored, live)]).toEqual([
-        'ERR_NOT_LINKED',
-        'ERR_NOT_LINKED',
-      ]);
+    // Discovery never links a retired replica, and the hub has not heard of the late one.
+    expect(restored.driver.isRetired('till')).toBe(true);
+    expect([await codeOf(late, restored), await codeOf(restored, late)]).toEqual(['ERR_NOT_LINKED', 'ERR_NOT_LINKED']);
     expect([await codeOf(fresh, restored), await codeOf(restored, fresh)]).toEqual([undefined, undefined]);
   });
 

@@ -59,7 +59,7 @@ export class UnrelatedPeers {
     // The refusal ends as soon as the expected replica is back.
     const id = link.former ?? replicaIdOf(peer.origin);
     const isExpected =
-      id !== replicaIdOf(peer.origin) || (link.isDiscovered === true && shareAnId(own.seen, peer.seen));
+      id !== replicaIdOf(peer.origin) || (link.isDiscovered === true && shareOnlyIds(own.seen, peer.seen));
     this.#refusals.delete(id);
     if (own.seen.has(peer.origin) && peer.seen.has(own.origin)) return null;
     if (!isMistaken(own, peer, clock, isExpected) && (link.isChosen || !isMistaken(peer, own, clock))) return null;
@@ -107,9 +107,11 @@ function hasNamesake(seen: VersionVector, of: Party): boolean {
   return [...seen.entries()].some(([origin]) => isSameReplica(origin, of.origin) && !of.seen.has(origin));
 }
 
-function shareAnId(one: VersionVector, other: VersionVector): boolean {
+/** True if the vectors have an ID in common, and no origin. */
+function shareOnlyIds(one: VersionVector, other: VersionVector): boolean {
   const ids = new Set(Array.from(one.entries(), ([origin]) => replicaIdOf(origin)));
-  return [...other.entries()].some(([origin]) => ids.has(replicaIdOf(origin)));
+  const origins = Array.from(other.entries(), ([origin]) => origin);
+  return origins.some((origin) => ids.has(replicaIdOf(origin))) && !origins.some((origin) => one.has(origin));
 }
 
 /** The remedy is a part of the message, because the peer receives no advice. */

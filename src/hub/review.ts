@@ -2,9 +2,10 @@ import { BaristaError } from '../base/errors.js';
 import { baseIdOf, type Origin, replicaIdOf } from '../base/ids.js';
 import { quoted } from '../base/printable.js';
 import { isReservedKey } from '../base/reserved-keys.js';
+import { VersionVector } from '../kv/core/model/version-vector.js';
 import type { AcceptStamp } from '../kv/core/model/write.js';
-import type { Engine, Entry, Revocations, Row, Site } from './engine.js';
-import { unwrapped } from './held-rows.js';
+import { type Engine, type Entry, kindOf, type Revocations, type Row, type Site } from './engine.js';
+import { heldRowOf, unwrapped } from './held-rows.js';
 import { stampsIn } from './site/state-codec.js';
 import { reachedAt } from './worker/receipts.js';
 
@@ -78,7 +79,34 @@ export async function rejectWrites(engine: Engine, site: Site): Promise<readonly
     const end = ends.get(entry[0] as Origin);
     return end === undefined ? entry : [entry[0], entry[1], end];
   });
+  await putBack(engine, site.name);
   return [...ends.keys()];
+}
+
+/** Puts back the values that rejected writes have displaced, since the site may be off for longer than the hub keeps them. */
+async function putBack(engine: Engine, name: string): Promise<void> {
+  for (let after = ''; ;) {
+    const site = await engine.site(name);
+    const page = site === null ? [] : await engine.states(name, after);
+    if (site === null || page.length === 0) return;
+    after = (page.at(-1) as Row).key;
+    const ranges = site.revocations?.barred ?? [];
+    const isRejected = ({ origin, acceptTime }: AcceptStamp): boolean =>
+      ranges.some(
+        ([other, upTo, rejectedUpTo = 0]) => other === origin && acceptTime > upTo && acceptTime <= rejectedUpTo,
+      );
+
+    for (const row of page.filter((it) => kindOf(it) !== 'internal' && stampsIn(it).some(isRejected))) {
+      const former = await engine.displaced(name, row.key, ranges);
+      if (former === null) continue;
+      // Only the site can separate rejected writes from other ones that came later.
+      const known = new VersionVector(stampsIn(former).map(({ origin, acceptTime }) => [origin, acceptTime]));
+      if (!stampsIn(row).every((stamp) => isRejected(stamp) || known.includes(stamp))) continue;
+      // The position stays. If it has moved, the site is connected, and corrects the row itself.
+      const { position } = site;
+      await engine.commit(name, { follows: position.page, position, rows: [former, heldRowOf(row)], report: null });
+    }
+  }
 }
 
 type Barred = Revocations['barred'][number];

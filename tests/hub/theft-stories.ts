@@ -220,11 +220,14 @@ export function runTheftStories(office: HeadOffice): void {
     const next = await start('next');
     await untilHas(next, own);
     await chain.untilStatus('shop', UNDECIDED);
+    await next.stop();
     await review('--reject');
+    expect(await chain.content('shop')).toMatchObject(own);
+    const again = await start('next');
     await chain.untilHubHas('shop', own);
     expect(await office.takings(url)).toBe(100);
 
-    await next.stop();
+    await again.stop();
     await hub(url, ['restore', 'shop', '--id', 'next', '--data-dir', join(chain.folder, 'restored')]);
     expect(await (await start('next', { dataDir: join(chain.folder, 'restored'), hub: null })).content()).toEqual(own);
   });

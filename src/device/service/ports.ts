@@ -42,6 +42,8 @@ export interface DeviceServiceOptions<G extends Grant> {
   readonly resend?: boolean | undefined;
   /** True if the replica keeps its data only in memory. */
   readonly isInMemory?: boolean | undefined;
+  /** True if all servers that a device can reach are known to be of one cluster, whatever data they have lost. */
+  readonly isOneCluster?: boolean | undefined;
 }
 
 /** Totals since the start, for metrics. */

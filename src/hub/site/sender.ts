@@ -5,6 +5,7 @@ import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Feed, Walked } from '../../kv/feed/feed.js';
 import type { Position, Report, Row } from '../engine.js';
+import { unwrapped, unwrappedKeyOf } from '../held-rows.js';
 import { MESSAGE_ROWS_MAX, PAGE_BYTES_MAX, PAGE_ROWS_MAX, TRAIL_BYTES_MAX } from '../limits.js';
 import type { HubCalls } from '../protocol.js';
 import { encodeCursor, type Merged, type SiteCursor } from './cursor.js';
@@ -229,6 +230,9 @@ export class Sender {
     };
     for (const row of rows.filter(({ key }) => view.isSent(key)))
       if ((isDeletable(row, store.utc) && isGone(row.key)) || isRejected(row)) this.#queue(row.key);
+    // The hub may have put back an earlier value than the site has.
+    for (const row of rows.filter(({ key }) => unwrappedKeyOf(key) !== null).map(unwrapped))
+      if (view.isSent(row.key) && isRejected(row)) this.#queue(row.key);
     this.#searchedTo = head.next;
     return { kind: 'more' };
   }

@@ -165,7 +165,8 @@ export class Fleet {
     const { process } = machine.host;
     const host = machine.driver as Driver;
     const log: Log = { ...SILENT_LOG, warn: (_, message) => this.#network.recorder.failed(`${machine.id} ${message}`) };
-    const service = this.#services.get(host) ?? new DeviceService({ host, clock: process, timers: process, log });
+    const service =
+      this.#services.get(host) ?? new DeviceService({ isOneCluster: true, host, clock: process, timers: process, log });
     this.#services.set(host, service);
     return service;
   }

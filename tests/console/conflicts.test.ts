@@ -36,9 +36,7 @@ test('all conflicts are resolved key by key, without those that arrive after the
   await expect(
     call('restore', { at: 'depot', key: 'text', stamp: increment.stamp, over: current.stamp }),
   ).rejects.toMatchObject({ message: expect.stringContaining('had no effect') });
-  expect((await call('conflicts', { ...all, from: '' })).rows.map(({ loser }) => loser.stamp)).toEqual(
-    rows.map(({ loser }) => loser.stamp),
-  );
+  expect(await listed()).toEqual(rows.map(({ key }) => key).sort());
 
   const { cursor } = await call('conflictCount', all);
   await winner.putIfAbsent('raced', 'unseen');

@@ -67,14 +67,14 @@ export async function restoreOne(probe: Probe, key: string, lost: Stamp): Promis
   throw new BaristaError('ERR_CONFLICT', `the restored write had no effect on ${quoted(key)}`, { advice });
 }
 
-/** Returns null, and leaves the conflict listed, if the write does not apply to the value. */
+/** Returns null, and leaves a conflict listed, if the write does not apply to the value. */
 async function restore(probe: Probe, key: string, lost: Stamp): Promise<string | null> {
   const written = await write(probe, (session) => session.restore(key, lost));
   try {
     const fate = await written.effect();
     const hasFailed = fate?.kind === 'no-effect' && fate.rule === 'inapplicable';
-    // A failed attempt is a conflict of its own, which only repeats the first.
-    await write(probe, (session) => session.dismiss(key, hasFailed ? written.stamp : lost));
+    // A failed attempt is a conflict of its own, which takes the place of the first.
+    await write(probe, (session) => session.dismiss(key, lost));
     if (hasFailed) return null;
     const found = await readKey(probe, key);
     return found === null ? '' : nameStamp(found.stamp);

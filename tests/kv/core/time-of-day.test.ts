@@ -16,13 +16,14 @@ function heard(skewsMs: readonly number[], restricted: readonly string[] = []) {
 
 describe('the time of day', () => {
   test.each([
-    ['its own clock, of two', [HOUR, 0], 3_600],
+    ['the earlier of two clocks that were started together, if its own is fast', [HOUR, 0], 0],
+    ['the earlier of two clocks that were started together, if its own is slow', [-HOUR, 0], -3_600],
     ['the median of three, if its own is fast', [HOUR, 0, 0], 0],
     ['the median of three, if its own is slow', [-HOUR, 0, 0], 0],
     ['the median of three, if that of a peer is fast', [0, 100 * DAY, 0], 0],
     ['the later of the middle two of four', [0, 0, 2 * MINUTE, HOUR], 120],
     ['that of a peer, if its own is not set', [UNSET, HOUR], 3_600],
-    ['its own clock, if only a peer without a clock would be the third', [HOUR, 0, UNSET], 3_600],
+    ['no median, if only a peer without a clock would be the third', [-HOUR, 0, UNSET], -3_600],
   ])('is %s', (_, skewsMs, errorS) => {
     expect(heard(skewsMs).a.errorS).toBe(errorS);
   });

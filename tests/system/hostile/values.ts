@@ -121,6 +121,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     7: i64(1),
     8: vector(entry('nobody', 1)),
     9: i64(1),
+    10: bool(false),
   },
   holds: { 1: vector(entry('nobody', 1)), 2: i32(1) },
   writeState: { 1: stamp('nobody', 1), 2: i32(1), 3: bool(true), 4: i32(1) },
@@ -156,6 +157,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     19: bool(false),
     20: vector(entry('stranger', 0)),
     25: bool(true),
+    39: bool(false),
     40: struct({ 1: i64(0), 2: i64(0), 3: list(WireType.struct, []) }),
   },
   news: {
@@ -168,6 +170,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     7: list(WireType.struct, [struct({ 1: i64(1), 2: origin('nobody'), 3: vector() })]),
     8: i32(1),
     9: bool(false),
+    10: bool(false),
   },
   status: {},
   link: { 1: text('stranger'), 2: text('127.0.0.1'), 3: i32(1), 4: i64(1), 5: i32(1), 8: bool(true) },

@@ -1,22 +1,35 @@
-import type { Command } from 'commander';
+import { type Command, Help, type Option } from 'commander';
 import { BaristaError } from '../base/errors.js';
 
 /**
- * Rejects options that do not apply to a subcommand. `owners` lists, by attribute name, the subcommands to which an
- * option applies.
+ * Restricts options to the actions of a command. `owners` lists, by attribute name, the actions to which an option
+ * applies. Any other action rejects the option, and omits it from its help.
  */
-export function rejectInapplicableOptions<Subcommand extends string>(
+export function restrictOptions<Action extends string>(
   command: Command,
-  subcommand: Subcommand,
-  owners: Readonly<Record<string, readonly Subcommand[]>>,
+  owners: Readonly<Record<string, readonly Action[]>>,
 ): void {
-  for (const option of command.options) {
-    const name = option.attributeName();
-    const subcommands = owners[name];
-    if (subcommands === undefined || subcommands.includes(subcommand) || command.getOptionValueSource(name) !== 'cli')
-      continue;
-    const message = `${command.name()} ${subcommand} has no option ${option.long}`;
-    const advice = `Remove it: it applies only to ${command.name()} ${subcommands.join(' and ')}.`;
+  const ownersOf = (option: Option): readonly string[] | undefined => owners[option.attributeName()];
+  const actionOf = (): string | undefined =>
+    command.registeredArguments[0]
+      ?.name()
+      .split('|')
+      .find((action) => action === command.args[0]);
+  const applies = (option: Option): boolean => {
+    const action = actionOf();
+    return action === undefined || (ownersOf(option)?.includes(action) ?? true);
+  };
+  command.configureHelp({
+    ...command.configureHelp(),
+    visibleOptions: (it) => new Help().visibleOptions(it).filter(applies),
+  });
+  command.hook('preAction', () => {
+    const other = command.options.find(
+      (it) => !applies(it) && command.getOptionValueSource(it.attributeName()) === 'cli',
+    );
+    if (other === undefined) return;
+    const message = `${command.name()} ${actionOf()} has no option ${other.long}`;
+    const advice = `Remove it: it applies only to ${command.name()} ${ownersOf(other)?.join(' and ')}.`;
     throw new BaristaError('ERR_OPTION', message, { advice });
-  }
+  });
 }

@@ -4,7 +4,7 @@ import type { Member } from '../../net/tls/authority.js';
 import { addCommand, type Run, runAt } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { id, oneOf } from '../option-values.js';
-import { rejectInapplicableOptions } from '../subcommand-options.js';
+import { restrictOptions } from '../subcommand-options.js';
 import { authorityOption, requiredAuthority, waitMsOf, waitOption, waitTimeoutOption } from './permission-commands.js';
 
 export interface CertsRequest {
@@ -96,16 +96,18 @@ export function addCertsCommand(program: Command, run: (request: CertsRequest) =
     .addOption(waitOption())
     .addOption(waitTimeoutOption())
     .addHelpText('after', HELP);
+  restrictOptions<Action>(certs, {
+    ...Object.fromEntries(CONNECTING.map((option) => [option, ['renew', 'revoke']])),
+    cluster: ['init'],
+    replicas: ['init'],
+    users: ['init'],
+    days: ['init', 'add', 'renew'],
+    wait: ['renew'],
+    replicationTimeout: ['renew'],
+    keep: ['revoke'],
+  });
   certs.action(async (action: Action, folder?: string, kind?: Member['kind'], name?: string) => {
     const { days, keep } = certs.opts<Options>();
-    rejectInapplicableOptions<Action>(certs, action, {
-      ...Object.fromEntries(CONNECTING.map((option) => [option, ['renew', 'revoke']])),
-      ...(action !== 'add' && { cluster: ['init'], replicas: ['init'], users: ['init'] }),
-      days: ['init', 'add', 'renew'],
-      wait: ['renew'],
-      replicationTimeout: ['renew'],
-      keep: ['revoke'],
-    });
     if (action === 'revoke') {
       if (folder === undefined || kind !== undefined) throw misplaced('certs revoke takes one replica ID: revoke ID');
       return runAt(certs, 'first', runClient, (_words, options) =>
@@ -151,9 +153,6 @@ function issueRequestOf(
     return { folder, cluster: cluster ?? 'default', members, days };
   }
   if (kind === undefined || name === undefined) throw misplaced('certs add requires a name: add DIR replica|user NAME');
-  if (cluster !== undefined || replicas !== undefined || users !== undefined) {
-    throw misplaced('certs add uses the cluster of the directory, and takes only the option --days');
-  }
   return { folder, cluster: null, members: [{ kind, name }], days };
 }
 

@@ -8,7 +8,7 @@ import { HELP_LAYOUT } from '../help.js';
 import { addCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { duration, id, oneOf, RepeatedOption, ttl } from '../option-values.js';
-import { rejectInapplicableOptions } from '../subcommand-options.js';
+import { restrictOptions } from '../subcommand-options.js';
 import type { GrantFlags } from './permission-run.js';
 
 const SUBCOMMANDS = ['add', 'change', 'remove', 'list', 'reissue'] as const;
@@ -115,25 +115,25 @@ export function addPermissionCommands(program: Command, run: Run): void {
       ...HELP_LAYOUT,
       optionDescription: (option) => new Help().optionDescription(option).replace(/ \(preset: .*\)/, ''),
     });
+  restrictOptions(user, {
+    read: ['add', 'change'],
+    write: ['add', 'change'],
+    readAll: ['add', 'change'],
+    writeAll: ['add', 'change'],
+    readDatabase: ['add', 'change'],
+    writeDatabase: ['add', 'change'],
+    readTree: ['add', 'change'],
+    writeTree: ['add', 'change'],
+    replicate: ['add', 'change'],
+    admin: ['add', 'change'],
+    for: ['add', 'change'],
+    note: ['add', 'change', 'remove'],
+    wait: ['add', 'change', 'remove'],
+    newToken: ['change'],
+    token: ['add'],
+    json: ['list'],
+  });
   onAction<readonly [(typeof SUBCOMMANDS)[number], string?]>(user, 'first', run, ([subcommand, name], options) => {
-    rejectInapplicableOptions(user, subcommand, {
-      read: ['add', 'change'],
-      write: ['add', 'change'],
-      readAll: ['add', 'change'],
-      writeAll: ['add', 'change'],
-      readDatabase: ['add', 'change'],
-      writeDatabase: ['add', 'change'],
-      readTree: ['add', 'change'],
-      writeTree: ['add', 'change'],
-      replicate: ['add', 'change'],
-      admin: ['add', 'change'],
-      for: ['add', 'change'],
-      note: ['add', 'change', 'remove'],
-      wait: ['add', 'change', 'remove'],
-      newToken: ['change'],
-      token: ['add'],
-      json: ['list'],
-    });
     const [, , extra] = user.args;
     if (extra !== undefined) {
       const advice =

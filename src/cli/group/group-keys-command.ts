@@ -3,7 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { count, oneOf, ttl } from '../option-values.js';
-import { rejectInapplicableOptions } from '../subcommand-options.js';
+import { restrictOptions } from '../subcommand-options.js';
 import type { GroupKeysTask } from './group-keys-run.js';
 
 const SUBCOMMANDS = ['put', 'get', 'list', 'delete', 'watch'] as const;
@@ -49,6 +49,13 @@ export function addGroupKeysCommand(program: Command, run: Run): void {
     .option('--here', "read the replica's local copy, which may be stale but needs no quorum")
     .option('--json', 'for get, list and watch: print JSON lines')
     .addHelpText('after', HELP);
+  restrictOptions(command, {
+    ttl: ['put'],
+    ifVersion: ['put', 'delete'],
+    values: ['list'],
+    here: ['get', 'list'],
+    json: ['get', 'list', 'watch'],
+  });
   onAction<readonly [GroupKeysTask['subcommand'], string?, string?]>(
     command,
     'first',
@@ -61,13 +68,6 @@ export function addGroupKeysCommand(program: Command, run: Run): void {
           advice: 'See barista group-keys --help.',
         });
       }
-      rejectInapplicableOptions(command, subcommand, {
-        ttl: ['put'],
-        ifVersion: ['put', 'delete'],
-        values: ['list'],
-        here: ['get', 'list'],
-        json: ['get', 'list', 'watch'],
-      });
       return handledBy(async () => (await import('./group-keys-run.js')).handleGroupKeys, {
         kind: 'group-keys',
         subcommand,

@@ -5,7 +5,7 @@ import { LOG_LEVELS, type LogLevel } from '../../server/log.js';
 import { formOf, formOptions } from '../form-options.js';
 import { metricsTokenOption } from '../metrics-options.js';
 import { host, id, oneOf, portOrAny, RepeatedOption, ttl } from '../option-values.js';
-import { rejectInapplicableOptions } from '../subcommand-options.js';
+import { restrictOptions } from '../subcommand-options.js';
 
 /** The actions, with their arguments. */
 const ARGUMENTS = {
@@ -175,6 +175,37 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
   const formats = formOptions();
   for (const option of formats)
     command.addOption(Object.assign(option, { description: `for load: ${option.description}` }));
+  const serving = [
+    'host',
+    'port',
+    'tlsCert',
+    'tlsKey',
+    'metricsPort',
+    'metricsHost',
+    'metricsTokenFile',
+    'insecure',
+    'logLevel',
+  ];
+  restrictOptions<Action>(command, {
+    ...Object.fromEntries(serving.map((name) => [name, ['serve'] as const])),
+    feeds: ['add'],
+    prefixes: ['add'],
+    archive: ['add'],
+    siteCa: ['add'],
+    newToken: ['add'],
+    feed: ['put', 'delete', 'load'],
+    ...Object.fromEntries(formats.map((option) => [option.attributeName(), ['load'] as const])),
+    replace: ['load'],
+    dryRun: ['load'],
+    behind: ['status'],
+    json: ['status', 'review', 'serve'],
+    accept: ['review'],
+    reject: ['review'],
+    id: ['restore'],
+    dataDir: ['restore'],
+    prefix: ['erase'],
+    yes: ['erase', 'reset', 'remove'],
+  });
   command.action(async (action: Action, words: readonly string[], flags: HubFlags) => {
     const needed = ARGUMENTS[action];
     if (action === 'erase') {
@@ -183,37 +214,6 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
     } else if (words.length !== needed.length) {
       throw new BaristaError('ERR_OPTION', `hub ${action} takes ${needed.join(' and ') || 'no arguments'}`);
     }
-    const serving = [
-      'host',
-      'port',
-      'tlsCert',
-      'tlsKey',
-      'metricsPort',
-      'metricsHost',
-      'metricsTokenFile',
-      'insecure',
-      'logLevel',
-    ];
-    rejectInapplicableOptions<Action>(command, action, {
-      ...Object.fromEntries(serving.map((name) => [name, ['serve'] as const])),
-      feeds: ['add'],
-      prefixes: ['add'],
-      archive: ['add'],
-      siteCa: ['add'],
-      newToken: ['add'],
-      feed: ['put', 'delete', 'load'],
-      ...Object.fromEntries(formats.map((option) => [option.attributeName(), ['load'] as const])),
-      replace: ['load'],
-      dryRun: ['load'],
-      behind: ['status'],
-      json: ['status', 'review', 'serve'],
-      accept: ['review'],
-      reject: ['review'],
-      id: ['restore'],
-      dataDir: ['restore'],
-      prefix: ['erase'],
-      yes: ['erase', 'reset', 'remove'],
-    });
     if (action === 'restore' && (flags.id === undefined || !flags.dataDir)) {
       throw new BaristaError('ERR_OPTION', 'hub restore requires --id and --data-dir');
     }

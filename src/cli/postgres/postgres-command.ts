@@ -3,7 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { oneOf } from '../option-values.js';
-import { rejectInapplicableOptions } from '../subcommand-options.js';
+import { restrictOptions } from '../subcommand-options.js';
 
 const ACTIONS = ['switchover', 'pause', 'resume', 'restart', 'adopt'] as const;
 
@@ -34,6 +34,7 @@ export function addPostgresCommand(program: Command, run: Run): void {
     .argument('[ID]', 'a replica ID')
     .option('--yes', 'for adopt: perform the change')
     .addHelpText('after', HELP);
+  restrictOptions(command, { yes: ['adopt'] });
   onAction<readonly [(typeof ACTIONS)[number], string?]>(command, 'each', run, ([action, member], options) => {
     const takesMember = action !== 'pause' && action !== 'resume';
     if (takesMember === (member === undefined)) {
@@ -41,7 +42,6 @@ export function addPostgresCommand(program: Command, run: Run): void {
         advice: 'See barista postgres --help.',
       });
     }
-    rejectInapplicableOptions(command, action, { yes: ['adopt'] });
     return handledBy(async () => (await import('./postgres-run.js')).handlePostgres, {
       kind: 'postgres',
       action,

@@ -39,3 +39,16 @@ test('the size of the interface matches surface.out, so that its growth shows in
   const text = Object.entries(counts).map(([name, count]) => `${name}: ${count}\n`);
   await expect(text.join('')).toMatchFileSnapshot(fileURLToPath(new URL('surface.out', import.meta.url)));
 });
+
+test.for([
+  ['hub put', ['--engine', '--feed'], ['--port', '--encoding']],
+  ['group-keys put', ['--ttl', '--at'], ['--values']],
+  ['user list', ['--json'], ['--read']],
+  ['certs init', ['--replicas'], ['--at', '--keep']],
+])('the help of %s lists only the options that apply', async ([words, applying, others]) => {
+  const flagsIn = (help) => [...help.matchAll(/^ {2}(--[a-z-]+)/gm)].map(([, flag]) => flag);
+  const [command, action] = words.split(' ');
+  const listed = flagsIn(await helpOf(command, action));
+  expect([...applying, ...others].filter((flag) => listed.includes(flag))).toEqual(applying);
+  expect(flagsIn(await helpOf(command))).toEqual(expect.arrayContaining(others));
+});

@@ -1,6 +1,9 @@
 import { DatabaseSync } from 'node:sqlite';
 import { splitSql } from '../../../src/group/machine/split-sql.js';
 
+/** A group binds whole numbers as integers, and node:sqlite binds every number as REAL. */
+const bound = (value) => (Number.isInteger(value) ? BigInt(value) : value);
+
 /** The outcome of a call that a group refuses by design, though SQLite would execute it. */
 export const REFUSED = { refused: true };
 
@@ -48,7 +51,9 @@ export class PlainClient {
       const statement = this.#db.prepare(sql);
       statement.setReadBigInts(true);
       statement.setReturnArrays(true);
-      const values = Array.isArray(params) ? params : [params];
+      const values = Array.isArray(params)
+        ? params.map(bound)
+        : [Object.fromEntries(Object.entries(params).map(([name, value]) => [name, bound(value)]))];
       const names = statement.columns().map(({ name }) => name);
       if (names.length > 0) return { names, rows: rowsOf(statement, values) };
       const { changes, lastInsertRowid } = statement.run(...values);

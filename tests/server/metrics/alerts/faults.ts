@@ -99,6 +99,15 @@ async function loseFollower(cluster: Watched): Promise<{ healthy: Scrape; it: st
   return { healthy, it: leader };
 }
 
+/** A clock that was just set ahead yields to its only peer's, so b writes while it cannot reach a. */
+async function writeAnHourAhead(cluster: Watched): Promise<void> {
+  const { child } = cluster.servers.get('a');
+  child.kill('SIGSTOP');
+  await cluster.change('b', { clockErrorMs: HOUR_MS });
+  await cluster.put('b', 'early');
+  child.kill('SIGCONT');
+}
+
 /** Returns the first scrape in which the leader, who may have changed, has a metric above a value. */
 async function untilLeaderHas(cluster: Watched, name: string, above: number): Promise<{ faulty: Scrape; it: string }> {
   const reporter = (now: Scrape) => MEMBERS.find((id) => has(id, name, (value) => value > above)(now));
@@ -325,8 +334,7 @@ export const FAULTS: readonly Fault[] = [
     async record(cluster) {
       await cluster.startPair(['--max-drift', '1m']);
       const healthy = await cluster.scrape();
-      await cluster.change('b', { clockErrorMs: HOUR_MS });
-      await cluster.put('b', 'early');
+      await writeAnHourAhead(cluster);
       await cluster.until(has('b', 'barista_clock_error_seconds', (seconds) => seconds > 60));
       return { healthy, faulty: await cluster.until(has('a', 'barista_peer_clock_ahead_seconds')) };
     },
@@ -338,8 +346,7 @@ export const FAULTS: readonly Fault[] = [
     async record(cluster) {
       await cluster.startPair(['--max-drift', '1m']);
       const healthy = await cluster.scrape();
-      await cluster.change('b', { clockErrorMs: HOUR_MS });
-      await cluster.put('b', 'early');
+      await writeAnHourAhead(cluster);
       return { healthy, faulty: await cluster.until(has('a', 'barista_peer_stalled_seconds')) };
     },
   },

@@ -92,7 +92,9 @@ function isMistaken(caller: Party, called: Party, clock: ClockKind, isExpected =
   // then only writes show what the two share.
   const entries = [...called.seen.entries()];
   const isConfused = hasNamesake(called.seen, caller);
-  const found = new VersionVector(entries.filter(([it, time]) => !isConfused || time > 0 || !caller.seen.has(it)));
+  const isOnlyMet = ([it, time]: readonly [Origin, number]): boolean =>
+    time === 0 && it !== called.origin && caller.seen.has(it);
+  const found = new VersionVector(entries.filter((entry) => !isConfused || !isOnlyMet(entry)));
   // The called replica has chosen to meet the caller, or the caller expects nobody.
   if (found.has(caller.origin) || (!isExpected && !hasNamesake(caller.seen, { ...called, seen: found }))) return false;
 

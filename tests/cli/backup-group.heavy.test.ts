@@ -136,8 +136,10 @@ test('a partial backup says what it omits, and does not displace a complete one'
   const backups = join(folder, 'backups');
   mkdirSync(backups);
   const complete = 'default-a-20200101T000000Z.backup';
-  for (const name of [complete, 'default-a-20200102T000000Z.partial.backup']) writeFileSync(join(backups, name), '');
+  writeFileSync(join(backups, complete), '');
   const a = await open('a');
+  await runHere(['backup', join(backups, 'default-a-20200102T000000Z.partial.backup'), '--at', a.at]);
+  expect(readdirSync(backups)).toHaveLength(2);
   const { status, out, error } = await runHere(['backup', backups, '--keep', '1', '--at', a.at]);
   expect([status, out, error]).toEqual([
     3,

@@ -17,6 +17,8 @@ const OF_OTHERS: Reasons = {
   ERR_EXPECT: 'said of scripts',
   ERR_PAUSED: 'said of scripts',
   ERR_DIED: 'said by the master',
+  ERR_PARTIAL: 'tested with unfinished syncs',
+  ERR_UNSENT: 'said to operators',
   ERR_NO_CONTENT: 'tested with attachments',
   ERR_CONTENT_MISMATCH: 'tested with attachments',
   ERR_NO_ROOM: 'tested with attachments',

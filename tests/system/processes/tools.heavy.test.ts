@@ -100,9 +100,9 @@ test('no entry point loads a native addon on import', async () => {
   expect((await node(['--input-type=module', '-e', program])).stdout).toBe('');
 });
 
-test('without native addons, only a device with a dataDir fails', async () => {
+test('a device with a dataDir needs no native addons', async () => {
   const program = `
     const { openDevice } = await import('barista/device');
-    console.log(await openDevice({ name: 'pad', user: 'ana', servers: [], dataDir: process.argv[1] }).catch((it) => it.code));`;
-  expect((await node(['--no-addons', '--input-type=module', '-e', program, scratch()])).stdout).toBe('ERR_STORAGE');
+    console.log(await openDevice({ name: 'pad', user: 'ana', servers: [], dataDir: process.argv[1] }).then((it) => it.user));`;
+  expect((await node(['--no-addons', '--input-type=module', '-e', program, scratch()])).stdout).toBe('ana');
 });

@@ -78,6 +78,9 @@ test.each([
   const [first, second] = names.map((name) => shops[name]);
   const web = await first.portOf('web');
   const office = await first.start('office', `${TERMS} --web ${web}`);
+  // Without an old member, a device's writes would take forms that keep an old replica from joining.
+  const van = await second.start('van', `${TERMS} ${office.peer}`);
+  await (await van.session.put('van', 'here')).replicated(2, SLOW);
   const open = async (shop) => {
     const { openDevice, withAttachments } = await shop.library('./device');
     const options = { name: 'pad', dataDir: shop.path('pad'), servers: [`http://127.0.0.1:${web}`], follow: [''] };
@@ -88,6 +91,7 @@ test.each([
   await Promise.all(sales.map(([key, value]) => device.collection('').put(key, value)));
   await (await device.attachments('').put('photo', new Blob(['a roof']))).uploaded();
   await device.synced();
+  await (await office.session.put('office', 'open')).replicated(2, SLOW);
   await office.compact();
 
   // The till begins with a snapshot, and goes on with the log.
@@ -105,7 +109,8 @@ test.each([
   device = await open(shops.now);
   await device.synced();
   const photo = (await office.session.get('photo')).value;
-  for (const replica of [office, till]) await replica.shows({ ...Object.fromEntries(sales), photo, sold: '7' });
+  for (const replica of [office, till])
+    await replica.shows({ ...Object.fromEntries(sales), photo, sold: '7', van: 'here', office: 'open' });
   for (const replica of [office, till]) await replica.verify();
 });
 

@@ -1,4 +1,4 @@
-import { isUtf8 } from 'node:buffer';
+import { markOf, textOfFile } from '../../src/base/file-text.js';
 
 /** A text file as its lines, with all that is needed to write it back in the same form. */
 export interface TextFile {
@@ -12,20 +12,22 @@ export interface TextFile {
 
 /** Splits a file at the same places as the reader of scripts does. Null if it is neither UTF-8 nor marked UTF-16. */
 export function textFileOf(bytes: Buffer): TextFile | null {
-  const order = bytes.length < 2 || bytes.length % 2 === 1 ? 0 : bytes.readUInt16BE(0);
-  const isSwapped = order === 0xfeff;
-  const encoding = isSwapped || order === 0xfffe ? 'utf16le' : 'utf8';
-  if (encoding === 'utf8' && !isUtf8(bytes)) return null;
-  const whole = (isSwapped ? Buffer.from(bytes).swap16() : bytes).toString(encoding);
-  const mark = whole.startsWith('\ufeff') ? '\ufeff' : '';
-  const text = whole.slice(mark.length);
+  let text: string;
+  try {
+    text = textOfFile(bytes, { fatal: true });
+  } catch {
+    return null;
+  }
+  // UTF-16 without a mark is valid UTF-8, with zero bytes between the letters.
+  if (text.slice(0, 2).includes('\0')) return null;
+  const { bytes: mark = [], encoding = 'utf-8' } = markOf(bytes) ?? {};
   const [ending] = /\r?\n/.exec(text) ?? /\r/.exec(text) ?? ['\n'];
   return {
     lines: text.match(ending === '\r' ? /[^\r]*\r|[^\r]+/g : /[^\n]*\n|[^\n]+/g) ?? [],
     ending,
     encode(lines) {
-      const encoded = Buffer.from(mark + lines.join(''), encoding);
-      return isSwapped ? encoded.swap16() : encoded;
+      const encoded = Buffer.from(lines.join(''), encoding === 'utf-8' ? 'utf8' : 'utf16le');
+      return Buffer.concat([Buffer.from(mark), encoding === 'utf-16be' ? encoded.swap16() : encoded]);
     },
   };
 }

@@ -1,5 +1,5 @@
 import type { BaristaError } from '../base/errors.js';
-import { badLine, type Entry, type EntryFormat, type TextLine, type TextPage, together } from './entry.js';
+import { badLine, type Entry, type EntryFormat, type TextPage, together } from './entry.js';
 import { type CsvForm, csvEntries } from './entry-csv.js';
 import { jsonEntry } from './entry-jsonl.js';
 import { beginsArray, JsonElements } from './json-elements.js';
@@ -27,7 +27,7 @@ export async function* readEntries(
   chunks: AsyncIterable<Uint8Array>,
   form: EntryForm,
 ): AsyncGenerator<readonly Entry[]> {
-  const pages = textPages(new ScriptBytes(chunks, ENTRY_BYTES_MAX, form.encoding));
+  const pages = new ScriptBytes(chunks, ENTRY_BYTES_MAX, form.encoding).pages(refusal);
   for (let page = await pages.next(); page.done !== true; page = await pages.next()) {
     const first = page.value.find(({ text }) => text.trim() !== '');
     if (first === undefined) continue;
@@ -36,21 +36,6 @@ export async function* readEntries(
     if (format === 'csv') return yield* csvEntries(all, form);
     return yield* beginsArray(first.text) ? arrayEntries(all, form) : jsonEntries(all, form);
   }
-}
-
-async function* textPages(lines: ScriptBytes): AsyncGenerator<TextPage> {
-  do {
-    const page: TextLine[] = [];
-    for (let line = lines.take(); line !== null; line = lines.take()) {
-      if (line.kind === 'text') {
-        page.push(line);
-        continue;
-      }
-      yield page;
-      throw refusal(line.number, line.error);
-    }
-    yield page;
-  } while (await lines.more());
 }
 
 function refusal(line: number, error: BaristaError): BaristaError {

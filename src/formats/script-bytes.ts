@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { BaristaError, type ErrorReason } from '../base/errors.js';
+import type { TextLine, TextPage } from './entry.js';
 import type { ScriptLine, ScriptSource } from './script-source.js';
 import { asUtf8, withLineFeeds } from './text-encoding.js';
 
@@ -46,6 +47,22 @@ export class ScriptBytes implements ScriptSource {
   async *[Symbol.asyncIterator](): AsyncGenerator<ScriptLine> {
     do for (let line = this.take(); line !== null; line = this.take()) yield line;
     while (await this.more());
+  }
+
+  /** Yields the lines that arrived together. At a line that cannot be read, it throws the result of `refusal`. */
+  async *pages(refusal: (line: number, error: BaristaError) => Error): AsyncGenerator<TextPage> {
+    do {
+      const page: TextLine[] = [];
+      for (let line = this.take(); line !== null; line = this.take()) {
+        if (line.kind === 'text') {
+          page.push(line);
+          continue;
+        }
+        yield page;
+        throw refusal(line.number, line.error);
+      }
+      yield page;
+    } while (await this.more());
   }
 
   take(): ScriptLine | null {

@@ -1,5 +1,6 @@
 import { createReadStream } from 'node:fs';
 import { BaristaError } from '../base/errors.js';
+import { BYTE_ORDER_MARKS, markOf } from '../base/file-text.js';
 import { isStandardInput } from '../client/files/paths.js';
 import { fileTooLarge } from '../net/tls/limited-file.js';
 
@@ -8,59 +9,58 @@ const CARRIAGE_RETURN = 0x0d;
 const TO_UTF8 = 'Save it as UTF-8, or convert it: iconv -f ENCODING -t UTF-8.';
 const OTHER_ENCODING = 'Specify the correct --encoding, or omit it for UTF-8.';
 
-/** A file type, recognized by its first bytes. If `encoding` is null the file is rejected, with advice. */
-interface Form {
-  readonly mark: readonly number[];
-  readonly encoding: 'utf-8' | 'utf-16le' | 'utf-16be' | null;
-  readonly what: string;
-  readonly advice: string;
-}
-
-/** The known types. If one mark is a prefix of another, the longer one comes first. */
-const FORMS: readonly Form[] = [
-  { mark: [0xff, 0xfe, 0, 0], encoding: null, what: 'it is UTF-32', advice: TO_UTF8 },
-  { mark: [0, 0, 0xfe, 0xff], encoding: null, what: 'it is UTF-32', advice: TO_UTF8 },
-  { mark: [0xef, 0xbb, 0xbf], encoding: 'utf-8', what: 'it is UTF-8', advice: TO_UTF8 },
-  { mark: [0xff, 0xfe], encoding: 'utf-16le', what: 'it is UTF-16', advice: TO_UTF8 },
-  { mark: [0xfe, 0xff], encoding: 'utf-16be', what: 'it is UTF-16', advice: TO_UTF8 },
+/** Files that would decode to garbage, by their first bytes. These choose an error message, never a decoder. */
+const NOT_TEXT = [
+  { bytes: [0xff, 0xfe, 0, 0], what: 'it is UTF-32', advice: TO_UTF8 },
+  { bytes: [0, 0, 0xfe, 0xff], what: 'it is UTF-32', advice: TO_UTF8 },
+  { bytes: [0x1f, 0x8b], what: 'it is compressed with gzip', advice: 'Pipe it through zcat, and pass - as the file.' },
   {
-    mark: [0x1f, 0x8b],
-    encoding: null,
-    what: 'it is compressed with gzip',
-    advice: 'Pipe it through zcat, and pass - as the file.',
-  },
-  {
-    mark: [0x50, 0x4b, 3, 4],
-    encoding: null,
+    bytes: [0x50, 0x4b, 3, 4],
     what: 'it is a zip archive, such as a word processor or spreadsheet file',
     advice: 'Save it as plain text, or a table as CSV, in UTF-8.',
   },
 ];
 
 /**
- * Converts the text of a file to UTF-8 without a byte-order mark. The encoding is that of the mark, or else `named`.
- * Text with neither stays as it is. If the file is not such text, this yields what precedes the fault, and then throws
- * ERR_SYNTAX.
+ * Decodes a file by the rule of base/file-text.ts. If the file is not such text, this yields what precedes the fault,
+ * and then throws ERR_SYNTAX.
  */
+export async function* decodedText(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+  for await (const { body, encoding, isMarked } of opened(chunks, null)) yield* decoded(body, encoding, isMarked);
+}
+
+/** Like `decodedText`, but yields UTF-8. It leaves a file in UTF-8 unchecked, so that a reader can continue after a bad line. */
 export async function* asUtf8(
   chunks: AsyncIterable<Uint8Array>,
   named: string | null = null,
 ): AsyncGenerator<Uint8Array> {
+  for await (const { body, encoding, isMarked } of opened(chunks, named)) {
+    if (encoding === 'utf-8') yield* body;
+    else for await (const text of decoded(body, encoding, isMarked)) yield Buffer.from(text);
+  }
+}
+
+interface OpenedText {
+  /** The bytes after the byte-order mark. */
+  readonly body: AsyncIterable<Uint8Array>;
+  readonly encoding: string;
+  readonly isMarked: boolean;
+}
+
+/** Yields the file once, and closes it afterwards. */
+async function* opened(chunks: AsyncIterable<Uint8Array>, named: string | null): AsyncGenerator<OpenedText> {
   const rest = chunks[Symbol.asyncIterator]();
   try {
     const head = await headOf(rest);
-    const form = FORMS.find(({ mark }) => mark.every((byte, at) => byte === head[at]));
-    if (form?.encoding === null) throw new BaristaError('ERR_SYNTAX', form.what, { advice: form.advice });
-    const encoding = form?.encoding ?? named;
-    if (encoding === null && head.length > 1 && (head[0] === 0) !== (head[1] === 0)) {
+    const other = NOT_TEXT.find(({ bytes }) => bytes.every((byte, at) => byte === head[at]));
+    if (other !== undefined) throw new BaristaError('ERR_SYNTAX', other.what, { advice: other.advice });
+    const mark = markOf(head);
+    if (mark === undefined && named === null && head.length > 1 && (head[0] === 0) !== (head[1] === 0)) {
       const message = 'it seems to be UTF-16, but has no byte-order mark';
       throw new BaristaError('ERR_SYNTAX', message, { advice: TO_UTF8, reason: 'unmarked-utf16' });
     }
-    const all = following(head.subarray(form?.mark.length), rest);
-    // UTF-8 is validated by the line reader, which can continue after a bad line.
-    if (encoding === null || encoding === 'utf-8') yield* all;
-    else if (form === undefined) yield* decoded(all, encoding, `it is not valid ${encoding}`, OTHER_ENCODING);
-    else yield* decoded(all, encoding, 'it has a UTF-16 byte-order mark, but is not valid UTF-16', TO_UTF8);
+    const body = following(head.subarray(mark?.bytes.length), rest);
+    yield { body, encoding: mark?.encoding ?? named ?? 'utf-8', isMarked: mark !== undefined };
   } finally {
     await rest.return?.();
   }
@@ -71,8 +71,9 @@ export async function* asUtf8(
  * and wait for its result.
  */
 async function headOf(chunks: AsyncIterator<Uint8Array>): Promise<Buffer> {
+  const marks = [...NOT_TEXT, ...BYTE_ORDER_MARKS];
   let head = Buffer.alloc(0);
-  while (FORMS.some(({ mark }) => mark.length > head.length && head.every((byte, at) => byte === mark[at]))) {
+  while (marks.some(({ bytes }) => bytes.length > head.length && head.every((byte, at) => byte === bytes[at]))) {
     const next = await chunks.next();
     if (next.done === true) break;
     head = Buffer.concat([head, next.value]);
@@ -88,27 +89,33 @@ async function* following(head: Uint8Array, rest: AsyncIterator<Uint8Array>): As
 async function* decoded(
   chunks: AsyncIterable<Uint8Array>,
   encoding: string,
-  fault: string,
-  advice: string,
-): AsyncGenerator<Uint8Array> {
+  isMarked: boolean,
+): AsyncGenerator<string> {
   // The decoder of Node.js lacks most syllables of Korean, and garbles them without an error.
-  const { TextDecoder } = await import('@exodus/bytes/encoding.js');
+  const { TextDecoder } = encoding.startsWith('utf-') ? globalThis : await import('@exodus/bytes/encoding.js');
   const strict = new TextDecoder(encoding, { fatal: true, ignoreBOM: true });
   // A strict decoder does not report where it failed, so a lenient one supplies the text before the fault.
   const lenient = new TextDecoder(encoding, { ignoreBOM: true });
-  function* decode(chunk?: Uint8Array): Generator<Uint8Array> {
+  function* decode(chunk?: Uint8Array): Generator<string> {
     const options = { stream: chunk !== undefined };
     const text = lenient.decode(chunk, options);
     try {
       strict.decode(chunk, options);
     } catch (cause) {
-      yield Buffer.from(text.slice(0, text.indexOf('\ufffd')));
-      throw new BaristaError('ERR_SYNTAX', fault, { cause, advice });
+      yield text.slice(0, text.indexOf('\ufffd'));
+      throw undecodable(encoding, isMarked, cause);
     }
-    yield Buffer.from(text);
+    yield text;
   }
   for await (const chunk of chunks) yield* decode(chunk);
   yield* decode();
+}
+
+function undecodable(encoding: string, isMarked: boolean, cause: unknown): BaristaError {
+  if (encoding === 'utf-8')
+    return new BaristaError('ERR_SYNTAX', 'it is not UTF-8', { cause, advice: TO_UTF8, reason: 'not-utf8' });
+  const what = isMarked ? 'it has a UTF-16 byte-order mark, but is not valid UTF-16' : `it is not valid ${encoding}`;
+  return new BaristaError('ERR_SYNTAX', what, { cause, advice: isMarked ? TO_UTF8 : OTHER_ENCODING });
 }
 
 /** Reads a whole text file in the same way. Rejects with ERR_OPTION if it has more than `bytesMax` bytes. */

@@ -253,3 +253,16 @@ describe('named encodings', () => {
       }
   });
 });
+
+test('a long file has the same entries and lines, wherever its batches end', async () => {
+  const rows = Array.from({ length: 9000 }, (_, i) => [`k${i}`, `one\r\ntwo ${i}`]);
+  const file = `key,value\r\n${rows.map(([key, value]) => `${key},"${value}"\r\n`).join('')}`;
+  expect(await read(`${file}a,5" pipe\r\nb,c\r\n`)).toEqual([
+    ...rows,
+    'ERR_SYNTAX line 18002: a field contains an unescaped quote',
+  ]);
+  expect(await read(cp1252(`${file}a,"open\r\n\xe9"\r\n`))).toEqual([
+    ...rows,
+    'ERR_SYNTAX line 18003: it is not UTF-8',
+  ]);
+});

@@ -1,8 +1,17 @@
 import { BaristaError } from '../../base/errors.js';
 import { formatCount } from '../../base/printable.js';
-import { type CsvRow, csvRows } from '../../formats/csv-rows.js';
-import { badLine } from '../../formats/entry.js';
+import {
+  type CsvLayout,
+  type CsvRow,
+  csvRows,
+  hasSpacedFields,
+  ROW_BYTES_MAX,
+  separatorsIn,
+  withoutQuoted,
+} from '../../formats/csv-rows.js';
+import { badLine, type TextLine, type TextPage } from '../../formats/entry.js';
 import { fromText } from '../../formats/entry-text.js';
+import { ScriptBytes } from '../../formats/script-bytes.js';
 import { type DecimalMark, isNumericType, NumberReader } from './numbers.js';
 import type { TextPart } from './parts.js';
 import { withoutDatabase } from './parts.js';
@@ -51,7 +60,9 @@ export class CsvImport {
     let held: CsvRow[] = [];
     let heldLength = 0;
     yield [partOf(`SAVEPOINT ${SAVEPOINT};`, 1)];
-    for await (const rows of csvRows(withoutDatabase(chunks), { separator, skip, columns: existing?.length ?? null })) {
+    const layoutAt = (line: TextLine, declared: string | null): CsvLayout =>
+      layoutOf(line, separator ?? declared, existing?.length);
+    for await (const { rows, layout } of csvRows(linesAfter(skip, chunks), layoutAt)) {
       const [first, ...others] = rows;
       if (first === undefined) continue;
       const parts: TextPart[] = [];
@@ -69,7 +80,7 @@ export class CsvImport {
           isNumericType(table?.columns.find((one) => one.name === column)?.type ?? '') ? column : null,
         );
         into = { text: `INSERT INTO ${nameInSql(name)}${words} VALUES`, numeric };
-        this.#isCommaSeparated = first.separator === ',';
+        this.#isCommaSeparated = layout.separator === ',';
       }
       for (const { fields } of data)
         for (const [at, column] of into.numeric.entries()) if (column !== null) this.#numbers.observe(fields[at] ?? '');
@@ -141,6 +152,22 @@ interface Target {
   readonly text: string;
   /** For each value, the name of its column if that is numeric, and otherwise null. */
   readonly numeric: readonly (string | null)[];
+}
+
+async function* linesAfter(skip: number, chunks: AsyncIterable<Uint8Array>): AsyncGenerator<TextPage> {
+  const lines = new ScriptBytes(withoutDatabase(chunks), ROW_BYTES_MAX);
+  for await (const page of lines.pages((line, error) => error.told(`line ${line}: ${error.message}`)))
+    yield page.filter(({ number }) => number > skip);
+}
+
+/** Reads the layout from the first line. Of several separators, the one that gives the table's `columns` counts. */
+function layoutOf({ number, text }: TextLine, known: string | null, columns: number | undefined): CsvLayout {
+  const bare = withoutQuoted(text);
+  const present = known === null ? separatorsIn(text) : [known];
+  const fitting = present.filter((one) => bare.split(one).length === columns);
+  const [separator = ',', another] = fitting.length === 1 ? fitting : present;
+  if (another === undefined) return { separator, isSpaced: hasSpacedFields(bare, separator), hasBareQuotes: true };
+  throw badLine(number, 'cannot detect the column separator', 'Set the separator first, for example: .separator ";"');
 }
 
 function partOf(text: string, line: number): TextPart {

@@ -1,6 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import { splitSql } from '../../client/library.js';
-import { asUtf8 } from '../../formats/text-encoding.js';
+import { decodedText } from '../../formats/text-encoding.js';
 
 /** A statement of a script, or a dot command such as `.tables`. */
 export interface TextPart {
@@ -20,22 +20,17 @@ const SQLITE_FILE = 'SQLite format 3\0';
 
 /** Splits a script into statements and commands as it arrives. Throws ERR_SYNTAX if the input is not text. */
 export async function* partsOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<readonly TextPart[], undefined> {
-  const decoder = new TextDecoder('utf-8', { fatal: true });
   const splitter = new Splitter();
-  const decoded = (chunk?: Uint8Array): string => {
-    try {
-      return decoder.decode(chunk, { stream: chunk !== undefined });
-    } catch (cause) {
-      const [before = ''] = new TextDecoder().decode(chunk).split('\ufffd');
-      const advice = 'Convert it: iconv -f ENCODING -t UTF-8.';
-      throw new BaristaError('ERR_SYNTAX', `line ${splitter.lineAfter(before)} is not UTF-8`, { cause, advice });
+  try {
+    for await (const text of decodedText(withoutDatabase(chunks))) {
+      const parts = splitter.add(text);
+      if (parts.length > 0) yield parts;
     }
-  };
-  for await (const chunk of asUtf8(withoutDatabase(chunks))) {
-    const parts = splitter.add(decoded(chunk));
-    if (parts.length > 0) yield parts;
+  } catch (thrown) {
+    const isBadByte = thrown instanceof BaristaError && thrown.reason === 'not-utf8';
+    throw isBadByte ? thrown.told(`line ${splitter.lastLine} is not UTF-8`) : thrown;
   }
-  yield [...splitter.add(decoded()), ...splitter.end()];
+  yield splitter.end();
   return undefined;
 }
 
@@ -59,9 +54,9 @@ class Splitter {
   /** The line at which the buffer starts. */
   #line = 1;
 
-  /** Returns the line on which `text` would end if it were appended. */
-  lineAfter(text: string): number {
-    return this.#line + `${this.#text}${text}`.split('\n').length - 1;
+  /** The line at which the buffer ends. */
+  get lastLine(): number {
+    return this.#line + this.#text.split('\n').length - 1;
   }
 
   add(text: string): readonly TextPart[] {

@@ -88,8 +88,7 @@ function read(path: string): Buffer {
 }
 
 function textOf(path: string, content: Buffer): TextFile {
-  // UTF-16 without a mark is valid UTF-8, with zero bytes between the letters.
-  const file = content[0] === 0 || content[1] === 0 ? null : textFileOf(content);
+  const file = textFileOf(content);
   if (file !== null) return file;
   throw new BaristaError('ERR_SYNTAX', `${path} is neither UTF-8 nor UTF-16 with a byte-order mark`, {
     advice: 'Save it as UTF-8.',

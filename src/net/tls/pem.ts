@@ -1,6 +1,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { systemCodeOf } from '../../base/file-error.js';
+import { textOfFile } from '../../base/file-text.js';
 
 /** The content of a file with certificates or keys. */
 export interface PemFile {
@@ -65,15 +66,6 @@ function readDer(bytes: Buffer, file: string): PemFile {
   }
   const advice = `If it is a PKCS #12 file, convert it: openssl pkcs12 -in ${file} -nodes -out ${file}.pem`;
   throw new BaristaError('ERR_OPTION', `${file} is binary, and neither a certificate nor a key`, { advice });
-}
-
-export function textOfFile(bytes: Buffer): string {
-  if (bytes[0] === 0xff && bytes[1] === 0xfe) return bytes.toString('utf16le');
-  if (bytes[0] === 0xfe && bytes[1] === 0xff)
-    return Buffer.from(bytes.subarray(0, bytes.length & ~1))
-      .swap16()
-      .toString('utf16le');
-  return bytes.toString('latin1');
 }
 
 /** Normalizes a block, so that every parser accepts it. */

@@ -2,11 +2,11 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
+import { textOfFile } from '../../base/file-text.js';
 import { isPem, keyFileOf } from '../../net/tls/credentials.js';
 import { statsOf } from '../../net/tls/folder.js';
 import { readLimited } from '../../net/tls/limited-file.js';
 import type { TlsOptions } from '../../net/tls/options.js';
-import { textOfFile } from '../../net/tls/pem.js';
 import { isWhole, keyOf, partsOfValue } from './record.js';
 
 /*

@@ -167,6 +167,8 @@ export class World {
 
 class Server {
   isUp = true;
+  /** True if its disk fails the local test. */
+  isFull = false;
   /** The error of its wall clock. */
   errorMs = 0;
   grant = { read: [''], write: [''], expiresAt: null };
@@ -191,6 +193,7 @@ class Server {
         done(succeed(undefined));
       },
       storage,
+      testWrite: () => (this.isFull ? 'no space' : null),
       clock,
       timers,
       log: SILENT_LOG,

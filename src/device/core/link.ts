@@ -71,6 +71,8 @@ export class Link {
   /** True while the application forbids connections. */
   isPaused = false;
   readonly refusals: Refusals;
+  /** The servers whose last reply to a push was that their disk is full. */
+  readonly fullServers = new Set<string>();
   readonly #parts: LinkParts;
   #lookMs = LOOK_MS;
   /** The token of the hello; null before it. */
@@ -166,6 +168,12 @@ export class Link {
   worked(): void {
     this.#failures = 0;
     this.#replyMs = REPLY_MS;
+  }
+
+  /** Leaves a server that works for the next one, without a pause. */
+  tryNext(): void {
+    this.#position += 1;
+    this.restart();
   }
 
   /** Ends the connection, and tries the next server. */
@@ -274,8 +282,7 @@ export class Link {
 
   #moveOn(): void {
     this.#passedOver.add(this.server);
-    this.#position += 1;
-    this.restart();
+    this.tryNext();
   }
 
   #answered({ id, value, error }: Extract<ServerMessage, { type: 'answer' }>): void {

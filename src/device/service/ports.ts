@@ -26,6 +26,8 @@ export interface DeviceHost extends Pick<Answering<KvOperation, Uint8Array>, 'wr
   readonly feeds: Feeds;
   /** Stamps a write or batch, or returns why not. It is durable after `feeds.settle`. See `Replica.accept`. */
   accept(request: Submission<KvOperation>, isJoined?: boolean): BaristaError | null;
+  /** Returns why the disk cannot store writes, if it has failed and still fails a local test. */
+  diskRefusal(): BaristaError | null;
 }
 
 export interface DeviceServiceOptions<G extends Grant> {

@@ -39,6 +39,8 @@ _Answer = TypeVar("_Answer")
 
 #: Seconds during which a write may fail over to the next replica. Later, a retry may no longer be deduplicated.
 _RETRY_WINDOW = 600.0
+#: Seconds after which a replica is asked again whether its first sync is unfinished.
+_PARTIAL_CHECK = 10.0
 #: After these errors, a request that was sent may have taken effect.
 _AMBIGUOUS = frozenset(["ERR_CONN", "ERR_TIMEOUT", "ERR_CLOSED", "ERR_STORAGE", "ERR_PROTOCOL", "ERR_INTERNAL"])
 
@@ -83,6 +85,8 @@ class Session:
         self._tls = tls
         self._connections: List[Connection] = self._connections_to(endpoints)
         self._state = SessionState(check_id(client) if client is not None else str(uuid.uuid4()), guarantees)
+        #: For each replica, the time of its next check, and whether it had only a part of the store.
+        self._partial: Dict[Endpoint, tuple[float, bool]] = {}
         self._lock = threading.Lock()
         self._closed = False
 
@@ -462,6 +466,14 @@ class Session:
             advice = "Retry it with session.send(error.write), or read its keys at that replica."
             raise BaristaError("ERR_OUTCOME", message, advice) from error
 
+    def _is_partial(self, connection: Connection) -> bool:
+        """True if the replica's first sync is unfinished, so that it is used only after the others."""
+        due, is_partial = self._partial.get(connection.endpoint, (0.0, False))
+        if time.monotonic() >= due:
+            is_partial = connection.call(KeyValue, "holds", ttypes.HoldsRequest(needs=[], budgetMs=0)).isPartial is True
+            self._partial[connection.endpoint] = (time.monotonic() + _PARTIAL_CHECK, is_partial)
+        return is_partial
+
     def _first(self, ask: Callable[[Connection], _Answer], window: float = float("inf")) -> _Answer:
         """Return the first reply that satisfies the session. After an ambiguous failure, stop after ``window`` seconds."""
         if self._closed:
@@ -471,10 +483,15 @@ class Session:
         last: Optional[BaristaError] = None
         # Use both clocks: the monotonic one stops while the machine sleeps, and the wall clock may be set back.
         begun, wall = time.monotonic(), time.time()
-        for connection in self._connections:
+        queue = list(self._connections)
+        for turn, connection in enumerate(queue):
             if last is not None and max(time.monotonic() - begun, time.time() - wall) >= window:
                 break
             try:
+                may_yield = turn < len(self._connections) and turn + 1 < len(queue)
+                if may_yield and self._is_partial(connection):
+                    queue.append(connection)
+                    continue
                 return ask(connection)
             except MissingError as error:
                 lacking = error

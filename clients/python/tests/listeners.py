@@ -76,8 +76,11 @@ def silent(connection: socket.socket) -> None:
         pass
 
 
-def relaying(to: str, answers: Callable[[], bool]) -> Behaviour:
-    """Hands each request on to a replica, and ends the connection in place of the answer unless ``answers`` says so."""
+def relaying(to: str, answers: Callable[[], bool], is_partial: bool = False) -> Behaviour:
+    """Hands each request on to a replica, and ends the connection in place of the answer unless ``answers`` says so.
+
+    The check for an unfinished first sync is always answered, with ``is_partial``.
+    """
 
     def behave(connection: socket.socket) -> None:
         address: Tuple[str, int] = Endpoint.parse(to)
@@ -88,6 +91,10 @@ def relaying(to: str, answers: Callable[[], bool]) -> Behaviour:
                     return
                 replica.sendall(request)
                 answer = frame_of(replica)
+                if b"KeyValue:holds" in request:
+                    # The reply ends with the stop bytes of its two structs. This adds field 3 before them.
+                    connection.sendall(framed(answer[4:-2] + b"\x02\x00\x03" + bytes([is_partial, 0, 0])))
+                    continue
                 if not answers():
                     return
                 connection.sendall(answer)

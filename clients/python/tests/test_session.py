@@ -382,6 +382,15 @@ class RetryTest(Pair):
             with connect(at, timeout=TIMEOUT) as reader:
                 self.assertEqual(reader.get("twice"), b"theirs, later")
 
+    def test_a_replica_with_a_part_of_the_store_is_the_last_resort(self) -> None:
+        with connect(self.b, timeout=TIMEOUT) as other:
+            other.put("partial", b"at b")
+        with Listener(relaying(self.a, lambda: True, is_partial=True)) as a:
+            with connect(a.at, self.b, timeout=TIMEOUT) as session:
+                self.assertEqual(session.get("partial"), b"at b")
+            with connect(a.at, NOBODY, timeout=TIMEOUT) as session:
+                self.assertEqual(session.put("partial/sale", b"1").origin.id, "a")
+
     def test_the_next_replica_is_asked_if_one_is_away_or_hangs(self) -> None:
         with Listener(silent) as hanging:
             with connect(NOBODY, self.b, timeout=TIMEOUT) as away, connect(hanging.at, self.b, timeout=4.0) as slow:

@@ -15,6 +15,7 @@ class SleepingTest(unittest.TestCase):
         session = Session.__new__(Session)
         session._closed = False
         session._connections = [mock.Mock(), mock.Mock()]
+        session._partial = {}
         calls = 0
         with mock.patch("barista_client.session.time.time", side_effect=lambda: slept * calls):
 

@@ -35,7 +35,6 @@ test('there are pages', () => {
     expect.arrayContaining([
       'quickstart',
       'collections',
-      'programs',
       'sessions',
       'reading',
       'atomic-operations',

@@ -52,7 +52,11 @@ export function addCompletionCommands(
 Run the line for your shell once. For zsh, it must come after compinit.
   bash  echo 'source <(barista completion bash)' >> ~/.bashrc
   zsh   echo 'source <(barista completion zsh)' >> ~/.zshrc
-  fish  barista completion fish > ~/.config/fish/completions/barista.fish`,
+  fish  barista completion fish > ~/.config/fish/completions/barista.fish
+
+Exit status:
+  0  success
+  2  unknown shell`,
     )
     .action((shell: Shell) => print(SCRIPTS[shell]));
 

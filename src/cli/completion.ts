@@ -1,5 +1,6 @@
-import type { Argument, Command, Option } from 'commander';
+import { type Argument, type Command, Help, type Option } from 'commander';
 import { HELP_TOPICS } from './help.js';
+import { commandNamed, indexOfAction } from './subcommands.js';
 
 /** A possible completion. */
 export interface Candidate {
@@ -26,9 +27,20 @@ export function candidatesFor(program: Command, typed: readonly string[]): reado
     return (last.startsWith('-') ? optionsOf(program) : commands.map(candidateOf)).filter(matches);
   const topics = Object.entries(HELP_TOPICS).map(([word, help]) => ({ word, help }));
   if (named === 'help') return [...commands.map(candidateOf), ...topics].filter(matches);
-  const command = program.commands.find((one) => one.name() === named || one.aliases().includes(named));
+  const command = commandNamed(program, named);
   if (command === undefined) return [];
+  if (command.commands.length === 0) return candidatesIn(command, words);
+  const rest = words.slice(words.indexOf(named) + 1);
+  const at = indexOfAction(command, rest.slice(0, -1));
+  if (at < 0) return (last.startsWith('-') ? optionsOf(command) : command.commands.map(candidateOf)).filter(matches);
+  const action = commandNamed(command, rest[at]);
+  return action === undefined ? [] : candidatesIn(action, rest);
+}
 
+/** `words` have one that names the command. */
+function candidatesIn(command: Command, words: readonly string[]): readonly Candidate[] | 'files' {
+  const last = words.at(-1) ?? '';
+  const matches = ({ word }: Candidate): boolean => word.startsWith(last);
   const before = optionNamed(command, words.at(-2));
   const found = before === null ? argumentAt(command, words) : valuesOf(before);
   if (before === null && last.startsWith('-')) return optionsOf(command).filter(matches);
@@ -40,7 +52,7 @@ function candidateOf(command: Command): Candidate {
 }
 
 function optionsOf(command: Command): readonly Candidate[] {
-  const options = command.createHelp().visibleOptions(command);
+  const options = new Help().visibleOptions(command);
   return options.map(({ long, short, description }) => ({ word: long ?? short ?? '', help: description }));
 }
 

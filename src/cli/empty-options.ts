@@ -1,4 +1,5 @@
 import { type Command, InvalidArgumentError } from 'commander';
+import { commandsOf } from './subcommands.js';
 
 /*
  * An unset variable leaves an empty value. Taken for an absent option, it would turn off TLS, a signature's check or a
@@ -13,7 +14,7 @@ export const PROTECTING = /^(?:tls-|join$|web-(?:tls|jwt|validate)|postgres-tls|
 
 /** Makes all commands refuse such values. Call it after their options were added. */
 export function refuseEmptyValues(program: Command): void {
-  for (const option of program.commands.flatMap(({ options }) => options)) {
+  for (const option of commandsOf(program).flatMap(({ options }) => options)) {
     if (!NEEDS_VALUE.test(option.flags.replace(/^-\w, /, ''))) continue;
     const parse = option.parseArg ?? ((text: string): unknown => text);
     option.argParser((text: string, before: unknown) => parse(notEmpty(text), before));

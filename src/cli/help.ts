@@ -1,12 +1,25 @@
 import { type Command, Help, type HelpConfiguration, Option } from 'commander';
 
+/** The group of the options that `barista help connections` explains, and that the help of a command omits. */
+export const CONNECTION_OPTIONS = 'Connection options:';
+
 /** Help is 80 columns wide, in a terminal and in a pipe. */
 export const HELP_LAYOUT: HelpConfiguration = {
   helpWidth: 80,
   minWidthToWrap: 20,
-  subcommandTerm: (command) => command.name(),
-  argumentTerm: (argument) => (argument.name().includes('|') ? 'ACTION' : argument.name()),
+  subcommandTerm: (command) =>
+    command.parent?.parent == null ? command.name() : [command.name(), ...argumentsOf(command)].join(' '),
+  visibleOptions: (command) =>
+    new Help().visibleOptions(command).filter((option) => option.helpGroupHeading !== CONNECTION_OPTIONS),
 };
+
+/** Returns the arguments of a command as the manual writes them, such as `KEY` and `[FILE]`. */
+export function argumentsOf({ registeredArguments }: Command): readonly string[] {
+  return registeredArguments.map((argument) => {
+    const name = `${argument.name()}${argument.variadic ? '...' : ''}`;
+    return argument.required ? name : `[${name}]`;
+  });
+}
 
 /** The names of the options under each heading, in order. */
 export type OptionSections = Readonly<Record<string, readonly string[]>>;
@@ -37,6 +50,7 @@ export function layoutWith(sections: OptionSections): HelpConfiguration {
 
 /** The pages of `barista help` that are not about one command. */
 export const HELP_TOPICS = {
+  connections: 'the options of every command that connects to a replica',
   scripts: 'syntax, expectations and exit status of scripts',
   'script-commands': 'the commands of scripts',
   'script-options': 'the options of scripts and of barista master',

@@ -7,7 +7,6 @@ import { formatCount } from '../base/printable.js';
 import { describeFailure } from './failure.js';
 import { resultsBeside } from './file-argument.js';
 import { formatForTerminal } from './kv/client-format.js';
-import type { ValueOrigin } from './kv/client-request.js';
 import { printableLines } from './printable-lines.js';
 
 /** Prints a value and a line end. A pipe or a file gets the exact bytes. */
@@ -20,9 +19,10 @@ export function showNodes(output: string | Uint8Array): Promise<void> {
   return typeof output === 'string' ? show(printableLines(output)) : showValue(output);
 }
 
-export async function valueFrom(origin: ValueOrigin): Promise<Uint8Array> {
-  return origin.kind === 'word'
-    ? new TextEncoder().encode(origin.text)
+/** Returns the bytes of an argument, or of standard input for `-`. */
+export async function valueFrom(word: string): Promise<Uint8Array> {
+  return word !== '-'
+    ? new TextEncoder().encode(word)
     : readStandardInput(DEFAULT_LIMITS.valueBytesMax, `That is the maximum size of a value. ${TOO_LONG}`);
 }
 

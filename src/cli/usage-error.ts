@@ -1,7 +1,9 @@
 import type { Command, CommanderError, Option } from 'commander';
 import { BaristaError } from '../base/errors.js';
-import { nearestOf } from '../base/nearest.js';
+import { didYouMean, nearestOf } from '../base/nearest.js';
 import { quoted } from '../base/printable.js';
+import { argumentsOf } from './help.js';
+import { commandNamed, fullNameOf } from './subcommands.js';
 
 /** Maps the names of commands in other stores to those of Barista. */
 const FOREIGN_NAMES: ReadonlyMap<string, string> = new Map([
@@ -36,6 +38,14 @@ export function usageError(program: Command, command: Command | undefined, throw
   return new BaristaError('ERR_OPTION', message, { cause: thrown, advice });
 }
 
+/** The error for a command whose action is absent or unknown. */
+export function missingAction(parent: Command, word: string | undefined): BaristaError {
+  const actions = parent.commands.map((action) => action.name());
+  const message = word === undefined ? 'requires an action' : `has no action ${quoted(word)}`;
+  const advice = `Expected ${actions.join(' or ')}${didYouMean(word ?? '', actions) || '.'}`;
+  return new BaristaError('ERR_OPTION', `${parent.name()} ${message}`, { advice });
+}
+
 interface Explanation {
   readonly message: string;
   readonly advice: string;
@@ -44,22 +54,30 @@ interface Explanation {
 function explain(program: Command, command: Command | undefined, thrown: CommanderError): Explanation {
   const original = thrown.message.replace(/^error: /, '').replace(/\n\(Did you mean .+\?\)$/s, '');
   if (command === undefined) return unknownCommand(program, original);
-  const name = command.name();
+  const name = fullNameOf(command);
   const help = `\`barista ${name} --help\` lists all options.`;
   switch (thrown.code) {
     case 'commander.excessArguments':
       return tooManyArguments(command);
     case 'commander.missingArgument': {
       const missing = /'(.+)'$/.exec(original)?.[1] ?? 'an argument';
-      const choice = choiceOf(missing);
-      const what = choice === null ? `${missing}` : `one of ${choice}`;
-      return { message: `${name} requires ${what}`, advice: `Usage: ${usageOf(command)}` };
+      // An option such as `--read [prefix]` takes the word after it.
+      const order = command.options.some(({ optional }) => optional) ? `. Put ${missing} before the options.` : '';
+      return { message: `${name} requires ${missing}`, advice: `Usage: ${usageOf(command)}${order}` };
     }
     case 'commander.unknownOption': {
       const flag = /^unknown option '(.*)'$/s.exec(original)?.[1] ?? '';
       const valued = command.options.find(({ long }) => long != null && flag.startsWith(`${long}=`));
       if (valued?.long != null) {
         return { message: `${valued.long} takes no value`, advice: `Its meaning: ${valued.description}.` };
+      }
+      const [long] = flag.split('=');
+      const owners = (command.parent === program ? [] : (command.parent?.commands ?? []))
+        .filter(({ options }) => options.some((option) => option.long === long))
+        .map((action) => action.name());
+      if (owners.length > 0) {
+        const advice = `Remove it: it applies only to ${command.parent?.name()} ${owners.join(' and ')}.`;
+        return { message: `${name} has no option ${long}`, advice };
       }
       const known = command.options.flatMap(({ long, hidden }) => (long == null || hidden ? [] : [long]));
       const nearest = flag.startsWith('--') ? nearestOf(flag, [...known, '--help']) : null;
@@ -77,11 +95,7 @@ function explain(program: Command, command: Command | undefined, thrown: Command
       if (flags !== undefined) return { message: `${env ?? longOf(flags)} cannot be ${quoted(value)}`, advice: why };
       const [, word = '', argumentName = 'it', reason = original] =
         /^command-argument value '(.*?)' is invalid for argument '(.+?)'\. (.*)$/s.exec(original) ?? [];
-      const message =
-        choiceOf(argumentName) === null
-          ? `${name}: ${argumentName} cannot be ${quoted(word)}`
-          : `${name} has no action ${quoted(word)}`;
-      return { message, advice: reason };
+      return { message: `${name}: ${argumentName} cannot be ${quoted(word)}`, advice: reason };
     }
     case 'commander.missingMandatoryOptionValue': {
       const flags = /'(.+)'/.exec(original)?.[1] ?? '';
@@ -103,18 +117,13 @@ function explain(program: Command, command: Command | undefined, thrown: Command
   }
 }
 
-/** Describes an argument's choices, such as `init or add` for `init|add`; null if it accepts any word. */
-function choiceOf(argument: string): string | null {
-  return /^[a-z]+(?:\|[a-z]+)+$/.test(argument) ? argument.replaceAll('|', ' or ') : null;
-}
-
 function unknownCommand(program: Command, original: string): Explanation {
   const word = /^unknown command '(.*)'$/s.exec(original)?.[1];
   const all = '`barista --help` lists the commands.';
   if (word === undefined) return { message: original, advice: all };
   const names = program.commands.flatMap((command) => [command.name(), ...command.aliases()]);
   const meant = FOREIGN_NAMES.get(word.toLowerCase()) ?? nearestOf(word, names);
-  const command = program.commands.find((known) => known.name() === meant || known.aliases().includes(meant ?? ''));
+  const command = commandNamed(program, meant ?? '');
   return {
     message: `unknown command ${quoted(word)}`,
     advice: command === undefined ? all : `Did you mean ${usageOf(command)}? ${all}`,
@@ -125,7 +134,7 @@ function unknownCommand(program: Command, original: string): Explanation {
 function tooManyArguments(command: Command): Explanation {
   const { args, registeredArguments } = command;
   const taken = registeredArguments.length;
-  const name = command.name();
+  const name = fullNameOf(command);
   const names = registeredArguments.map((argument) => argument.name()).join(' and ');
   const counted = taken === 0 ? 'no arguments' : `${taken} ${taken === 1 ? 'argument' : 'arguments'}, ${names},`;
   const message = `${name} takes ${counted} but was given ${args.length}`;
@@ -146,11 +155,10 @@ export function inShell(word: string): string {
 
 /** Returns the usage of a command, such as `barista put KEY VALUE`, with its mandatory options. */
 function usageOf(command: Command): string {
-  const words = command.registeredArguments.map((argument) =>
-    argument.required ? argument.name() : `[${argument.name()}]`,
-  );
-  const options = command.options.filter(({ mandatory }) => mandatory).map(({ flags }) => flags);
-  return ['barista', command.name(), ...options, ...words].join(' ');
+  const options = command.options
+    .filter(({ mandatory, envVar }) => mandatory && envVar === undefined)
+    .map(({ flags }) => flags);
+  return ['barista', fullNameOf(command), ...options, ...argumentsOf(command)].join(' ');
 }
 
 function longOf(flags: string): string {

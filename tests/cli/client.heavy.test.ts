@@ -923,7 +923,7 @@ describe('the arguments', () => {
         timeoutMs: 1500,
         tls: null,
         goal: null,
-        task: { kind: 'put', key: 'k', value: { kind: 'word', text: 'v' }, ifAbsent: false, ttlMs: null },
+        task: { kind: 'put', key: 'k', value: 'v', ifAbsent: false, ttlMs: null },
       },
     ]);
     const waiting = await ask(...'delete k --replicated 2 --stable --replication-timeout 5s --at h:1'.split(' '));
@@ -935,7 +935,7 @@ describe('the arguments', () => {
       (await ask(...`${line} --at h:1`.split(' '))).asked.map((request) => (request as ClientRequest).task)[0];
     expect(await change('increment k -5')).toMatchObject({ kind: 'increment', key: 'k', by: -5 });
     expect(await change('increment k')).toMatchObject({ kind: 'increment', key: 'k', by: 1 });
-    expect(await change('append k -')).toMatchObject({ kind: 'append', key: 'k', value: { kind: 'standard-input' } });
+    expect(await change('append k -')).toMatchObject({ kind: 'append', key: 'k', value: '-' });
     expect(await change('add-to-set k m')).toMatchObject({ kind: 'add-to-set', key: 'k', member: 'm' });
     expect(await change('remove-from-set k m')).toMatchObject({ kind: 'remove-from-set', key: 'k', member: 'm' });
     expect(await change('put k v --if-absent --ttl 2m')).toMatchObject({ kind: 'put', ifAbsent: true, ttlMs: 120_000 });
@@ -972,7 +972,7 @@ describe('the arguments', () => {
     ['user ad ann --at h:1', 'user has no action "ad"'],
     ['user list --read --at h:1', 'user list has no option --read'],
     ['user change ann --no-token --at h:1', 'user change has no option --no-token'],
-    ['group add s2 --at h:1', 'group add takes an address, not "s2"'],
+    ['group add s2 --at h:1', 'group add: HOST:PORT cannot be "s2"'],
     ['group status --witness --at h:1', 'group status has no option --witness'],
     ['group replace s2 --at h:1', 'group replace requires --by'],
     ['tree get locks --at h:1', 'the path "locks" must start with /'],

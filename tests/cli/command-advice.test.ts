@@ -9,5 +9,5 @@ test.each([
   ['set', /group status.* may still have been applied: check with `barista tree get "\/table"`/],
   ['get', /^`barista group status` shows which members are unavailable\.$/],
 ])('the advice for a group timeout in %s points to the group', (subcommand, advice) => {
-  expect(advisedFor({ task: { kind: 'tree', subcommand, path: '/table' }, at } as never, late).advice).toMatch(advice);
+  expect(advisedFor({ task: { kind: 'tree', subcommand, key: '/table' }, at } as never, late).advice).toMatch(advice);
 });

@@ -40,7 +40,7 @@ test('limits can be set in advance for an unknown replica, but not removed', asy
 test('a prefix of bundles or administration is refused, with the reason', async () => {
   await refused('user add ann --admin order/', 'unexpected argument "order/"', '--admin take no prefix');
   await refused('user add ann --replicate=order/', '--replicate takes no value', 'covers all keys');
-  await refused('user add --read ann', 'requires a user name', 'barista user add ann');
+  await refused('user add --read ann', 'user add requires NAME', 'Put NAME before the options');
   expect((await barista('user add ann --admin --replicate --read order/ --no-token')).status).toBe(0);
   expect((await barista('user list ann')).out).toBe('user ann: read "order/", replicate all, admin\n');
   await refused('user list ben', 'no user or replica named ben');

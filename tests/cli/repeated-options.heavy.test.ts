@@ -1,6 +1,7 @@
 import { Command, InvalidArgumentError } from 'commander';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { runProgram } from '../../src/cli/program.js';
+import { commandsOf, fullNameOf } from '../../src/cli/subcommands.js';
 import { run } from './running.js';
 
 /* Repeats each option in the table of commands. */
@@ -70,70 +71,76 @@ function twoValuesOf(option) {
 /** Parses the words with a new program. Returns the command's options, and the warnings. */
 async function parsed(name, words) {
   const { program, said } = await newProgram();
-  const command = program.commands.find((one) => one.name() === name);
+  const command = commandsOf(program).find((one) => fullNameOf(one) === name);
   command.parseOptions(words);
   return { values: command.opts(), warnings: said.filter((text) => !text.includes('was renamed')) };
 }
 
 /** The lists that do not accumulate, because that would grant more access. */
-const GRANTING = ['hub --feeds'];
+const GRANTING = ['hub add --feeds'];
 /** It refuses a second value. */
 const REFUSING = ['erase --prefix'];
 
 const { program } = await newProgram();
 
-describe.each(program.commands.filter(({ options }) => options.length > 0).map((it) => [it.name(), it]))(
-  'barista %s',
-  (name, { options }) => {
-    test('drops no repeated option in silence', async () => {
-      const valued = options.filter((it) => (it.required || it.optional) && !REFUSING.includes(`${name} ${it.long}`));
-      const current = valued.filter((it) => it.constructor.name !== 'RenamedOption');
-      const values = current.map(twoValuesOf);
-      const wordsOf = (...positions) =>
-        current.flatMap(({ long }, at) => positions.flatMap((position) => [long, values[at][position]]));
-      expect(current.filter((_, at) => values[at].length < 2).map(({ long }) => long)).toEqual([]);
+describe.each(
+  commandsOf(program)
+    .filter(({ options }) => options.length > 0)
+    .map((it) => [fullNameOf(it), it]),
+)('barista %s', (name, { options }) => {
+  test('drops no repeated option in silence', async () => {
+    const valued = options.filter((it) => (it.required || it.optional) && !REFUSING.includes(`${name} ${it.long}`));
+    const current = valued.filter((it) => it.constructor.name !== 'RenamedOption');
+    const values = current.map(twoValuesOf);
+    const wordsOf = (...positions) =>
+      current.flatMap(({ long }, at) => positions.flatMap((position) => [long, values[at][position]]));
+    expect(current.filter((_, at) => values[at].length < 2).map(({ long }) => long)).toEqual([]);
 
-      const [first, last, both] = [
-        await parsed(name, wordsOf(0)),
-        await parsed(name, wordsOf(1)),
-        await parsed(name, wordsOf(0, 1)),
-      ];
+    const [first, last, both] = [
+      await parsed(name, wordsOf(0)),
+      await parsed(name, wordsOf(1)),
+      await parsed(name, wordsOf(0, 1)),
+    ];
 
-      expect([first.warnings, last.warnings]).toEqual([[], []]);
-      for (const option of current) {
-        const [one, other, result] = [first, last, both].map((it) => it.values[option.attributeName()]);
-        const warnings = both.warnings.filter((text) => text.startsWith(`barista: ${option.long} `));
-        if (Array.isArray(one) && !GRANTING.includes(`${name} ${option.long}`)) {
-          expect([result.length, warnings], option.long).toEqual([2, []]);
-          expect(result, option.long).toEqual(expect.arrayContaining([...one, ...other]));
-        } else expect([result, warnings.length], option.long).toEqual([other, 1]);
-      }
-    });
+    expect([first.warnings, last.warnings]).toEqual([[], []]);
+    for (const option of current) {
+      const [one, other, result] = [first, last, both].map((it) => it.values[option.attributeName()]);
+      const warnings = both.warnings.filter((text) => text.startsWith(`barista: ${option.long} `));
+      if (Array.isArray(one) && !GRANTING.includes(`${name} ${option.long}`)) {
+        expect([result.length, warnings], option.long).toEqual([2, []]);
+        expect(result, option.long).toEqual(expect.arrayContaining([...one, ...other]));
+      } else expect([result, warnings.length], option.long).toEqual([other, 1]);
+    }
+  });
 
-    test('warns of a repeated flag', async () => {
-      const flags = options.filter((it) => !it.required && !it.optional && !it.hidden).map(({ long }) => long);
+  test('warns of a repeated flag', async () => {
+    const flags = options.filter((it) => !it.required && !it.optional && !it.hidden).map(({ long }) => long);
 
-      const { warnings } = await parsed(name, [...flags, ...flags]);
+    const { warnings } = await parsed(name, [...flags, ...flags]);
 
-      expect(warnings.map((text) => text.split(' ')[1])).toEqual(flags);
-    });
-  },
-);
+    expect(warnings.map((text) => text.split(' ')[1])).toEqual(flags);
+  });
+});
 
 test.each([
-  ['hub', '--archive a/,b/ --archive b/ --archive c/', { archive: ['a/', 'b/', 'c/'] }, 0],
-  ['hub', '--archive= --archive a/', { archive: ['a/'] }, 1],
-  ['hub', '--archive a/ --no-archive', { archive: false }, 1],
-  ['hub', '--archive a/ --no-archive --archive b/', { archive: ['b/'] }, 2],
+  ['hub add', '--archive a/,b/ --archive b/ --archive c/', { archive: ['a/', 'b/', 'c/'] }, 0],
+  ['hub add', '--archive= --archive a/', { archive: ['a/'] }, 1],
+  ['hub add', '--archive a/ --no-archive', { archive: false }, 1],
+  ['hub add', '--archive a/ --no-archive --archive b/', { archive: ['b/'] }, 2],
   ['sim', '--faults all --faults crash', { faults: ['crash'] }, 1],
   ['put', '--replication-timeout 1s --replication-timeout 2s', { replicationTimeout: 2_000 }, 1],
-  ['certs', '--replicas a --replicas a', { replicas: ['a'] }, 0],
+  ['certs init', '--replicas a --replicas a', { replicas: ['a'] }, 0],
 ])('barista %s %s', async (name, words, values, count) => {
   expect(await parsed(name, words.split(' '))).toMatchObject({ values, warnings: { length: count } });
 });
 
 test('a warning does not quote a secret', async () => {
-  const { warnings } = await parsed('hub', ['--engine', 'postgres://a:secret@h', '--engine', 'postgres://b:secret@h']);
+  const { warnings } = await parsed('hub init', [
+    '--engine',
+    'postgres://a:secret@h',
+    '--engine',
+    'postgres://b:secret@h',
+  ]);
   expect(warnings).toEqual([expect.not.stringContaining('secret')]);
 });
 

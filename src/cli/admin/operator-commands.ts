@@ -83,9 +83,6 @@ Exit status:
      a snapshot or has an unfinished sync; every key is moving; or an invalid
      option
 
-Environment:
-  BARISTA_AT  the default for --at, as a comma-separated list
-
 Example:
   barista verify --at 127.0.0.1:7070`,
     );

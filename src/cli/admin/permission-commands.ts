@@ -5,43 +5,19 @@ import { databaseNameError } from '../../group/machine/database-name.js';
 import { wrongPath } from '../../group/machine/tree-path.js';
 import { notEmpty } from '../empty-options.js';
 import { HELP_LAYOUT } from '../help.js';
-import { addCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
+import { addCommand, connecting, onAction, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
-import { duration, id, oneOf, RepeatedOption, ttl } from '../option-values.js';
-import { restrictOptions } from '../subcommand-options.js';
+import { duration, id, RepeatedOption, ttl } from '../option-values.js';
+import { addAction, addParent } from '../subcommands.js';
 import type { GrantFlags } from './permission-run.js';
 
-const SUBCOMMANDS = ['add', 'change', 'remove', 'list', 'reissue'] as const;
-
 const USER_HELP = `
-add grants permissions to a user and prints a token, which is shown only once.
-The user authenticates with the token or a certificate. change replaces the
-permissions, if any are given, and keeps the token, the expiry and the note
-unless it names them. remove revokes all permissions, effective at each replica
-as soon as it receives the change. A removal or a new token also wins against a
-change at a replica that did not know of it.
-
 Permissions are signed with the CA key and replicate like writes, so any replica
 accepts them and none can forge them. The key stays on this machine.
 
---read and --write each take their own prefix. A prefix also covers the group
-keys and tree paths that start with it, but no database. Without a prefix they
-cover everything; beside a prefix, say that with --read-all or --write-all. The
--database and -tree options name exactly one database or subtree.
+A removal or a new token wins against a change at a replica that did not know
+of it.
 
-reissue signs the permissions of all users and replicas, or of NAME, with a new
-CA. Tokens stay valid. --tls-ca must contain both the old CA and the new one.
-
-list requires --authority or the admin role. It prints one line per user or
-replica, or only those named NAME: kind, name and permissions. With --json:
-  {"kind": "user" | "replica", "name": string, "read": [PREFIX],
-   "write": [PREFIX], "replicate": [PREFIX], "admin": [PREFIX],
-   "expires": number | null, "note": string | null}
-"expires" is in Unix milliseconds, and the prefix "" covers all keys. Where they
-apply, there are also "readDatabases", "writeDatabases", "readSubtrees",
-"writeSubtrees", "trusted": false, and "prefixesCoverDatabases": true for a
-grant from release 0.8.0 or earlier.
-${PRINTING_HELP}
 Examples:
   barista user add ann --read order/ --write order/ --authority certs \\
       --at 127.0.0.1:7070 > ann.token
@@ -52,6 +28,23 @@ Examples:
   barista user list --authority certs --at 127.0.0.1:7070
   barista user reissue --authority new-certs --tls-ca both.crt \\
       --at 127.0.0.1:7070`;
+
+const GRANTS_HELP = `
+--read and --write each take their own prefix. A prefix also covers the group
+keys and tree paths that start with it, but no database. Without a prefix they
+cover everything; beside a prefix, say that with --read-all or --write-all. The
+-database and -tree options name exactly one database or subtree.`;
+
+const LIST_HELP = `
+It requires --authority or the admin role. It prints one line per user or
+replica, or only those named NAME: kind, name and permissions. With --json:
+  {"kind": "user" | "replica", "name": string, "read": [PREFIX],
+   "write": [PREFIX], "replicate": [PREFIX], "admin": [PREFIX],
+   "expires": number | null, "note": string | null}
+"expires" is in Unix milliseconds, and the prefix "" covers all keys. Where they
+apply, there are also "readDatabases", "writeDatabases", "readSubtrees",
+"writeSubtrees", "trusted": false, and "prefixesCoverDatabases": true for a
+grant from release 0.8.0 or earlier.`;
 
 const LIMIT_HELP = `
 By default a replica may write every key. From a limited replica, peers accept
@@ -77,114 +70,145 @@ const NO_PREFIX = '\0';
 
 const collected = (text: string, before: readonly string[] = []): readonly string[] => [...before, text];
 
-/** Adds the commands that manage the permissions of users and replicas. */
-export function addPermissionCommands(program: Command, run: Run): void {
-  const user = addCommand(program, 'user', 'first')
-    .summary('grant and revoke user permissions')
-    .description('Manages user permissions in a cluster that uses TLS certificates.')
-    .argument('<add|change|remove|list|reissue>', 'the action', oneOf(SUBCOMMANDS))
-    .argument('[NAME]', 'the user', id)
-    .addOption(authorityOption())
-    .addOption(roleOption('read', 'allow reading keys that start with PREFIX (default: all keys); may be repeated'))
-    .addOption(roleOption('write', 'like the previous option, but allow writing'))
-    .option('--read-all', 'allow reading all keys and databases')
-    .option('--write-all', 'like the previous option, but allow writing')
-    .addOption(exactOption('--read-database <name>', 'allow querying this SQL database', databaseName))
-    .addOption(
-      exactOption('--write-database <name>', 'allow querying, changing and dropping this SQL database', databaseName),
-    )
-    .addOption(exactOption('--read-tree <path>', 'allow reading this node and its descendants', subtree))
-    .addOption(exactOption('--write-tree <path>', 'like the previous option, but allow writing', subtree))
-    .option('--replicate', 'allow exporting and importing bundles; covers all keys')
-    .option('--admin', 'allow linking, retiring and stopping replicas; covers all keys')
-    .addOption(
-      new Option('--for <duration>', 'the validity period, such as 12h, or never (default for add: never)').argParser(
-        (text) => (text === 'never' ? text : ttl(text)),
-      ),
-    )
-    .option('--note <text>', 'a note for audits')
-    .addOption(waitOption())
-    .addOption(waitTimeoutOption())
-    .option('--new-token', 'for change: print a new token and invalidate the old one')
-    .option('--no-token', 'for add: do not create a token, for a user with a certificate')
-    .option('--json', 'for list: print JSON')
-    .addHelpText('after', USER_HELP)
-    .allowExcessArguments()
-    // The descriptions already say that an option without a prefix covers all keys.
-    .configureHelp({
-      ...HELP_LAYOUT,
-      optionDescription: (option) => new Help().optionDescription(option).replace(/ \(preset: .*\)/, ''),
-    });
-  restrictOptions(user, {
-    read: ['add', 'change'],
-    write: ['add', 'change'],
-    readAll: ['add', 'change'],
-    writeAll: ['add', 'change'],
-    readDatabase: ['add', 'change'],
-    writeDatabase: ['add', 'change'],
-    readTree: ['add', 'change'],
-    writeTree: ['add', 'change'],
-    replicate: ['add', 'change'],
-    admin: ['add', 'change'],
-    for: ['add', 'change'],
-    note: ['add', 'change', 'remove'],
-    wait: ['add', 'change', 'remove'],
-    newToken: ['change'],
-    token: ['add'],
-    json: ['list'],
-  });
-  onAction<readonly [(typeof SUBCOMMANDS)[number], string?]>(user, 'first', run, ([subcommand, name], options) => {
-    const [, , extra] = user.args;
-    if (extra !== undefined) {
-      const advice =
-        'Put a prefix directly after --read or --write. --replicate and --admin take no prefix: they cover all keys.';
-      throw new BaristaError('ERR_OPTION', `user takes one NAME; unexpected argument ${JSON.stringify(extra)}`, {
-        advice,
-      });
-    }
-    const authority = textOf(options['authority']);
-    if (subcommand === 'list')
-      return handledBy(async () => (await import('./permission-run.js')).handleUser, {
-        kind: 'user',
-        subcommand,
-        name: name ?? null,
-        authority,
-        json: options['json'] === true,
-      });
-    if (subcommand === 'reissue')
-      return handledBy(async () => (await import('./permission-run.js')).handleUser, {
-        kind: 'user',
-        subcommand,
-        name: name ?? null,
-        authority: requiredAuthority(options),
-      });
-    if (name === undefined) {
-      const advice = `Put the user name before the options: barista user ${subcommand} ann`;
-      throw new BaristaError('ERR_OPTION', `user ${subcommand} requires a user name`, { advice });
-    }
-    const signed = { authority: requiredAuthority(options), note: textOf(options['note']), waitMs: waitMsOf(options) };
-    const change = { kind: 'user', name, ...signed } as const;
-    if (subcommand === 'remove')
-      return handledBy(async () => (await import('./permission-run.js')).handleUser, { ...change, subcommand });
-    if (subcommand === 'add') refuseReservedName(name);
-    const { replicate, admin, readDatabase, writeDatabase, readTree, writeTree } = options as GrantFlags;
-    const grants = { ...prefixesIn(options), replicate, admin, readDatabase, writeDatabase, readTree, writeTree };
-    const isNamed = Object.values(grants).some((role) => role !== undefined);
-    if (subcommand === 'add' && !isNamed) {
+function addUserCommand(program: Command, run: Run): void {
+  const description = 'Manages user permissions in a cluster that uses TLS certificates.';
+  const parent = addParent(program, 'user', 'grant and revoke user permissions', description, USER_HELP);
+  const action = (name: string, summary: string, details: string, help = ''): Command =>
+    connecting(addAction(parent, name, summary, details), 'first')
+      .addOption(authorityOption())
+      .addHelpText('after', `${help && `${help}\n`}${PRINTING_HELP}`);
+  const changing = (command: Command): Command =>
+    command
+      .argument('<NAME>', 'the user', id)
+      .option('--note <text>', 'a note for audits')
+      .addOption(waitOption())
+      .addOption(waitTimeoutOption());
+  const handler = async () => (await import('./permission-run.js')).handleUser;
+  const changeOf = (name: string, options: Readonly<Record<string, unknown>>) =>
+    ({
+      kind: 'user',
+      name,
+      authority: requiredAuthority(options),
+      note: textOf(options['note']),
+      waitMs: waitMsOf(options),
+    }) as const;
+
+  const add = granting(
+    action(
+      'add',
+      'grant permissions to a user, and print a token',
+      'The token is shown only once. The user authenticates with it or with a certificate.',
+      GRANTS_HELP,
+    ),
+  ).option('--no-token', 'do not create a token, for a user with a certificate');
+  onAction(changing(add), 'first', run, ([name = ''], options) => {
+    const change = changeOf(name, options);
+    refuseReservedName(name);
+    const granted = grantsIn(add);
+    if (granted.grants === null) {
       const advice = 'Specify at least one: --read, --write PREFIX, --write-database NAME, --admin, --replicate.';
       throw new BaristaError('ERR_OPTION', `user add grants ${name} no permissions`, { advice });
     }
-    const isNew = subcommand === 'add' ? options['token'] !== false : options['newToken'] === true;
-    const forMs = (options['for'] as number | 'never' | undefined) ?? null;
-    return handledBy(async () => (await import('./permission-run.js')).handleUser, {
-      ...change,
-      subcommand,
-      grants: isNamed ? grants : null,
-      forMs,
-      newToken: isNew,
-    });
+    return handledBy(handler, { ...change, ...granted, subcommand: 'add', newToken: options['token'] !== false });
   });
 
+  const change = granting(
+    action(
+      'change',
+      "replace a user's permissions, if any are given",
+      'The token, the expiry and the note stay unless an option names them.',
+      GRANTS_HELP,
+    ),
+  ).option('--new-token', 'print a new token and invalidate the old one');
+  onAction(changing(change), 'first', run, ([name = ''], options) =>
+    handledBy(handler, {
+      ...changeOf(name, options),
+      ...grantsIn(change),
+      subcommand: 'change',
+      newToken: options['newToken'] === true,
+    }),
+  );
+
+  const remove = action(
+    'remove',
+    'revoke all permissions of a user',
+    'Each replica applies that as soon as it receives the change.',
+  );
+  onAction(changing(remove), 'first', run, ([name = ''], options) =>
+    handledBy(handler, { ...changeOf(name, options), subcommand: 'remove' }),
+  );
+
+  const list = action('list', 'print the permissions of users and replicas', '', LIST_HELP)
+    .argument('[NAME]', 'a user or replica', id)
+    .option('--json', 'print JSON');
+  onAction(list, 'first', run, ([name = null], { authority, json }) =>
+    handledBy(handler, { kind: 'user', subcommand: 'list', name, authority: textOf(authority), json: json === true }),
+  );
+
+  const reissue = action(
+    'reissue',
+    'sign the permissions with a new CA',
+    'Tokens stay valid. --tls-ca must contain both the old CA and the new one.',
+  ).argument('[NAME]', 'a user or replica (default: all)', id);
+  onAction(reissue, 'first', run, ([name = null], options) =>
+    handledBy(handler, { kind: 'user', subcommand: 'reissue', name, authority: requiredAuthority(options) }),
+  );
+}
+
+/** Adds the options that grant permissions. */
+function granting(command: Command): Command {
+  return (
+    command
+      .addOption(roleOption('read', 'allow reading keys that start with PREFIX (default: all keys); may be repeated'))
+      .addOption(roleOption('write', 'like the previous option, but allow writing'))
+      .option('--read-all', 'allow reading all keys and databases')
+      .option('--write-all', 'like the previous option, but allow writing')
+      .addOption(exactOption('--read-database <name>', 'allow querying this SQL database', databaseName))
+      .addOption(
+        exactOption('--write-database <name>', 'allow querying, changing and dropping this SQL database', databaseName),
+      )
+      .addOption(exactOption('--read-tree <path>', 'allow reading this node and its descendants', subtree))
+      .addOption(exactOption('--write-tree <path>', 'like the previous option, but allow writing', subtree))
+      .option('--replicate', 'allow exporting and importing bundles; covers all keys')
+      .option('--admin', 'allow linking, retiring and stopping replicas; covers all keys')
+      .addOption(
+        new Option(
+          '--for <duration>',
+          'the validity period, such as 12h, or never (default: never, or as it was)',
+        ).argParser((text) => (text === 'never' ? text : ttl(text))),
+      )
+      // `grantsIn` explains an extra word, which is probably a misplaced prefix.
+      .allowExcessArguments()
+      // The descriptions already say that an option without a prefix covers all keys.
+      .configureHelp({
+        ...HELP_LAYOUT,
+        optionDescription: (option) => new Help().optionDescription(option).replace(/ \(preset: .*\)/, ''),
+      })
+  );
+}
+
+/** Reads the options of `granting`. `grants` is null if they name no permission. */
+function grantsIn(command: Command): { readonly grants: GrantFlags | null; readonly forMs: number | 'never' | null } {
+  const [, extra] = command.args;
+  if (extra !== undefined) {
+    const advice =
+      'Put a prefix directly after --read or --write. --replicate and --admin take no prefix: they cover all keys.';
+    throw new BaristaError('ERR_OPTION', `user takes one NAME; unexpected argument ${JSON.stringify(extra)}`, {
+      advice,
+    });
+  }
+  const options = command.opts();
+  const { replicate, admin, readDatabase, writeDatabase, readTree, writeTree } = options as GrantFlags;
+  const grants = { ...prefixesIn(options), replicate, admin, readDatabase, writeDatabase, readTree, writeTree };
+  return {
+    grants: Object.values(grants).some((role) => role !== undefined) ? grants : null,
+    forMs: options['for'] ?? null,
+  };
+}
+
+/** Adds the commands that manage the permissions of users and replicas. */
+export function addPermissionCommands(program: Command, run: Run): void {
+  addUserCommand(program, run);
   const limit = addCommand(program, 'limit', 'first')
     .summary("restrict or revoke a replica's write permission")
     .description('Restricts the keys that a replica may write, in a cluster that uses TLS certificates.')

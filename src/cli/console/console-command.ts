@@ -16,9 +16,6 @@ Exit status:
   1  no replica is reachable, access is denied, or the port is in use
   2  invalid option
 
-Environment:
-  BARISTA_AT  the default for --at, as a comma-separated list
-
 Examples:
   barista console --at 127.0.0.1:7070
   barista console --at db1.example:7070 --tls-cert ana.crt --port 7090

@@ -47,6 +47,11 @@ Replica 0 initializes the group and is its first leader. The leader adds the
 other replicas when they start or restart. See
 docs/reference/gateways/metadr.md.
 
+Exit status:
+  0  stopped by SIGINT or SIGTERM
+  1  it cannot start, or has failed
+  2  invalid option
+
 Example:
   barista metadr-server config0.cfg`;
 

@@ -10,7 +10,6 @@ import { libraryClient } from '../kv/library-client.js';
 import { printMessage } from '../print-message.js';
 import { GracefulShutdown } from '../server/graceful-shutdown.js';
 import { GRACE_MS, Job } from './job.js';
-import type { TreeTask } from './tree-task.js';
 
 /** A job is killed this many milliseconds before the group may expire its session. */
 const MARGIN_MS = 500;
@@ -25,8 +24,9 @@ const NAMED_MAX = 10;
  */
 export async function holdNode(
   request: ClientRequest,
-  { path, isSequential, whileRuns }: TreeTask,
+  path: string,
   value: Uint8Array,
+  { sequential = false, while: whileRuns }: { readonly sequential?: boolean; readonly while?: string },
   show: (text: string) => Promise<void>,
 ): Promise<number> {
   await using client = await libraryClient(request);
@@ -46,8 +46,8 @@ export async function holdNode(
     });
   }
   const tree = session.tree.withCodec(binary);
-  const held = await tree.create(path, value, { timeoutMs, sequential: isSequential, ephemeral: true });
-  if (whileRuns === null) {
+  const held = await tree.create(path, value, { timeoutMs, sequential, ephemeral: true });
+  if (whileRuns === undefined) {
     await show(`${printable(held.path)}\n`);
     // Nothing else keeps the process running.
     const running = setInterval(() => undefined, 1_000_000);

@@ -15,54 +15,58 @@ import { TerminalLine } from '../terminal-line.js';
 import type { ClientRequest } from './client-request.js';
 import { libraryClient } from './library-client.js';
 
-export type AttachmentTask = {
-  readonly kind: 'attachment';
-  readonly subcommand: 'put' | 'get' | 'list' | 'delete';
-  /** The key, or the prefix to list. */
-  readonly key: string;
-  /** Null: standard input or output. */
-  readonly path: string | null;
-  readonly type: string | null;
-  readonly ttlMs: number | null;
-  readonly json: boolean;
-};
+type OnProgress = (bytes: number) => void;
 
-export async function handleAttachment(request: ClientRequest, task: AttachmentTask): Promise<number> {
+interface Flags {
+  readonly type?: string;
+  readonly ttl?: number;
+  readonly json?: true;
+}
+
+async function withAttachments<T>(
+  request: ClientRequest,
+  work: (attachments: Attachments, onProgress: OnProgress) => Promise<T>,
+): Promise<T> {
   await using client = await libraryClient(request);
   const attachments = client.session({ timeoutMs: request.timeoutMs }).attachments('');
   const line = new TerminalLine(process.stderr);
-  const onProgress = (bytes: number): void => line.show(() => `${formatCount(bytes)} bytes`);
   try {
-    if (task.subcommand === 'get') return await get(attachments, task, onProgress);
-    if (task.subcommand === 'list') await list(attachments, task);
-    else if (task.subcommand === 'delete') await attachments.delete(task.key);
-    else {
-      const reference = await put(attachments, task, onProgress);
-      line.clear();
-      await showLines([task.json ? jsonOf(task.key, reference) : reference.hash]);
-    }
-    return 0;
+    return await work(attachments, (bytes) => line.show(() => `${formatCount(bytes)} bytes`));
   } finally {
     line.clear();
   }
 }
 
-type OnProgress = (bytes: number) => void;
+export async function put(
+  request: ClientRequest,
+  key: string,
+  file: string,
+  { type, ttl, json }: Flags,
+): Promise<number> {
+  const path = file === '-' ? null : file;
+  const reference = await withAttachments(request, async (attachments, onProgress) => {
+    try {
+      const options = { onProgress, ...(type === undefined ? {} : { type }) };
+      const uploaded = await attachments.upload(key, await sourceOf(path), options);
+      await attachments.references.put(key, uploaded, ttl === undefined ? {} : { ttlMs: ttl });
+      return uploaded;
+    } catch (thrown) {
+      throw fileError('ERR_OPTION', thrown, 'read', path ?? 'standard input');
+    }
+  });
+  await showLines([json ? jsonOf(key, reference) : reference.hash]);
+  return 0;
+}
 
-async function put(
-  attachments: Attachments,
-  task: AttachmentTask,
-  onProgress: OnProgress,
-): Promise<AttachmentReference> {
-  const { key, path, type, ttlMs } = task;
-  try {
-    const options = { onProgress, ...(type === null ? {} : { type }) };
-    const reference = await attachments.upload(key, await sourceOf(path), options);
-    await attachments.references.put(key, reference, ttlMs === null ? {} : { ttlMs });
-    return reference;
-  } catch (thrown) {
-    throw fileError('ERR_OPTION', thrown, 'read', path ?? 'standard input');
-  }
+export function get(request: ClientRequest, key: string, file = '-'): Promise<number> {
+  return withAttachments(request, (attachments, onProgress) =>
+    save(attachments, key, file === '-' ? null : file, onProgress),
+  );
+}
+
+export async function remove(request: ClientRequest, key: string): Promise<number> {
+  await withAttachments(request, (attachments) => attachments.delete(key));
+  return 0;
 }
 
 /** A regular file can be read twice, and so its upload can be resumed. */
@@ -77,7 +81,12 @@ async function sourceOf(path: string | null): Promise<AttachmentSource> {
   return openAsBlob(path);
 }
 
-async function get(attachments: Attachments, { key, path }: AttachmentTask, onProgress: OnProgress): Promise<number> {
+async function save(
+  attachments: Attachments,
+  key: string,
+  path: string | null,
+  onProgress: OnProgress,
+): Promise<number> {
   if (path === null && process.stdout.isTTY) {
     throw new BaristaError('ERR_OPTION', 'an attachment is not printed to a terminal', {
       advice: 'Specify a file, or redirect the output.',
@@ -124,15 +133,14 @@ async function download(attachment: Attachment, path: string, onProgress: OnProg
   flushName(path);
 }
 
-async function list(attachments: Attachments, { key: prefix, json }: AttachmentTask): Promise<void> {
-  for await (const { key, value } of attachments.references.scan({
-    prefix,
-    onInvalid: () => undefined,
-    snapshot: false,
-  })) {
-    if (json) await showLines([jsonOf(key, value)]);
-    else await show(`${printable(key)}\t${value.size}\t${value.type}\n`);
-  }
+export function list(request: ClientRequest, prefix = '', { json }: Flags = {}): Promise<number> {
+  return withAttachments(request, async ({ references }) => {
+    for await (const { key, value } of references.scan({ prefix, onInvalid: () => undefined, snapshot: false })) {
+      if (json) await showLines([jsonOf(key, value)]);
+      else await show(`${printable(key)}\t${value.size}\t${value.type}\n`);
+    }
+    return 0;
+  });
 }
 
 function jsonOf(key: string, { hash, size, type }: AttachmentReference): string {

@@ -3,8 +3,10 @@ import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import type { RetryAt } from '../../client/session/calls.js';
 import type { ClientTlsOptions, TlsOptions } from '../../net/tls/options.js';
+import { CONNECTION_OPTIONS } from '../help.js';
 import { addresses, count, duration, RepeatedOption } from '../option-values.js';
 import { proxyOption } from '../proxy-option.js';
+import { fullNameOf } from '../subcommands.js';
 import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 
@@ -35,9 +37,6 @@ Exit status:
   0  success
   1  a replica is unreachable or rejected the request
   2  invalid option
-
-Environment:
-  BARISTA_AT  the default for --at, as a comma-separated list
 `;
 
 export const PRINTING_HELP = `
@@ -46,39 +45,35 @@ Exit status:
   1    a replica is unreachable or rejected the request
   2    invalid option
   141  broken pipe
-
-Environment:
-  BARISTA_AT  the default for --at, as a comma-separated list
 `;
 
-export function addCommand(
-  program: Command,
-  name: string,
-  choice: ReplicaChoice,
-  timeout: readonly [ms: number, words: string] = [2000, '2s'],
-): Command {
-  return program
-    .command(name)
+/** A default of `--timeout`. */
+type Timeout = readonly [ms: number, words: string];
+
+export function addCommand(program: Command, name: string, choice: ReplicaChoice, timeout?: Timeout): Command {
+  return connecting(program.command(name), choice, timeout);
+}
+
+/** Adds the options of a command that connects to replicas. */
+export function connecting(command: Command, choice: ReplicaChoice, timeout: Timeout = [2000, '2s']): Command {
+  const token = new Option(
+    '--token-file <file>',
+    'authenticate with a user token instead of a certificate; requires --tls-ca ("-" is standard input)',
+  );
+  command
     .addOption(
-      new RepeatedOption('--at <HOST:PORT>', AT_HELP[choice]).argParser<readonly Address[]>((text, before) =>
-        addresses(text, before),
+      new RepeatedOption('--at <HOST:PORT>', `${AT_HELP[choice]} (default: BARISTA_AT)`).argParser<readonly Address[]>(
+        (text, before) => addresses(text, before),
       ),
     )
     .addOption(
       new Option('--timeout <duration>', 'how long to wait for a replica to respond')
         .argParser(duration)
         .default(...timeout),
-    )
-    .addOption(proxyOption())
-    .addOption(tlsCertOption('user'))
-    .addOption(tlsKeyOption())
-    .addOption(tlsCaOption())
-    .addOption(
-      new Option(
-        '--token-file <file>',
-        'authenticate with a user token instead of a certificate; requires --tls-ca ("-" is standard input)',
-      ),
     );
+  for (const option of [proxyOption(), tlsCertOption('user'), tlsKeyOption(), tlsCaOption(), token])
+    command.addOption(option.helpGroup(CONNECTION_OPTIONS));
+  return command.addHelpText('after', '\nRun "barista help connections" for TLS, tokens, proxies and --config.');
 }
 
 /** Adds a command that writes, with the options that wait for replication. */
@@ -132,6 +127,22 @@ export function onAction<Words extends readonly unknown[] = readonly string[]>(
   command.action(() => runAt(command, choice, run, taskOf));
 }
 
+/** Gets the request, and then what Commander passes to an action: each argument, and the options. Returns the exit status. */
+type Handler = (request: ClientRequest, ...given: never[]) => Promise<number>;
+
+/** Sets the handler of a command, which is loaded only when the command runs. */
+export function handle(command: Command, run: Run, load: () => Promise<Handler>): void {
+  const [kind = '', subcommand] = fullNameOf(command).split(' ');
+  const keyAt = command.registeredArguments.findIndex((argument) => /^(?:KEY|PATH)$/.test(argument.name()));
+  onAction(command, 'first', run, (words, flags) => ({
+    kind,
+    subcommand,
+    key: words[keyAt],
+    given: [...words, flags],
+    execute: async (request) => (await load())(request, ...(request.task.given as never[])),
+  }));
+}
+
 /** Runs a command that connects to replicas. */
 export async function runAt<Words extends readonly unknown[] = readonly string[]>(
   command: Command,
@@ -149,10 +160,10 @@ export async function runAt<Words extends readonly unknown[] = readonly string[]
   } = command.opts<Options>();
   if (at.length === 0) {
     const advice = 'Use --at HOST:PORT, or set BARISTA_AT. To start three local replicas, run `barista cluster`.';
-    throw new BaristaError('ERR_OPTION', `${command.name()} requires a replica address`, { advice });
+    throw new BaristaError('ERR_OPTION', `${fullNameOf(command)} requires a replica address`, { advice });
   }
   if (choice === 'one' && at.length > 1) {
-    const message = `${command.name()} takes one replica address, but was given ${at.length}`;
+    const message = `${fullNameOf(command)} takes one replica address, but was given ${at.length}`;
     throw new BaristaError('ERR_OPTION', message, {
       advice: 'Specify one address with --at, which overrides BARISTA_AT.',
     });

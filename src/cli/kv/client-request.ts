@@ -3,15 +3,14 @@ import type { RetryAt } from '../../client/session/calls.js';
 import type { WriteGoal } from '../../client/wait-for-write.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
 
-/** The source of a value. Standard input can have any bytes. */
-export type ValueOrigin = { readonly kind: 'word'; readonly text: string } | { readonly kind: 'standard-input' };
-
 /** The task of a client command, with the fields that the advice for its failures uses. */
 export interface ClientTask {
   readonly kind: string;
-  readonly subcommand?: string;
-  readonly key?: string;
-  readonly path?: string | null;
+  readonly subcommand?: string | undefined;
+  /** The key, or the path of a node. */
+  readonly key?: string | undefined;
+  /** The arguments of the command, and then its options. */
+  readonly given?: readonly unknown[];
   /** Loads the handler of the command and runs it. Returns the exit status. */
   readonly execute: (request: ClientRequest) => Promise<number>;
 }

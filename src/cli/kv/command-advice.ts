@@ -136,7 +136,7 @@ function unknownOutcomeAdvice(task: ClientTask, at: ClientRequest['at'], error: 
   }
   if (task.kind === 'tree' || task.kind === 'group-keys') {
     const change = ['create', 'set', 'remove', 'put', 'delete'].includes(task.subcommand ?? '');
-    const check = `The write may still have been applied: check with \`barista ${task.kind} get ${quoted(task.path ?? '')}\`.`;
+    const check = `The write may still have been applied: check with \`barista ${task.kind} get ${quoted(task.key ?? '')}\`.`;
     return `\`barista group status\` shows which members are unavailable.${change ? ` ${check}` : ''}`;
   }
   const first = remedyOf(error);

@@ -2,7 +2,6 @@ import { type Command, Option } from 'commander';
 import { OPERATION_FORMS } from '../../../master/parsing/operation-syntax.js';
 import { change, readsOption, ttl } from '../option-values.js';
 import { addCommand, addWriteCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from './client-command.js';
-import type { ValueOrigin } from './client-request.js';
 import { handledBy } from './client-request.js';
 
 const WRITES_HELP = `
@@ -38,11 +37,6 @@ the wrong type or the result would be too large, the write has no effect: the
 command prints a warning on standard error and exits with status 0.
 `;
 
-/** Returns the source of a value: the word itself, or standard input for `-`. */
-function valueOrigin(word: string): ValueOrigin {
-  return word === '-' ? { kind: 'standard-input' } : { kind: 'word', text: word };
-}
-
 function expectationOf(
   options: Readonly<Record<string, unknown>>,
 ): { kind: 'value'; text: string } | { kind: 'absent' } | null {
@@ -75,7 +69,7 @@ export function addChangeCommands(program: Command, run: Run): void {
     handledBy(async () => (await import('./value-run.js')).handleWrite, {
       kind: 'append',
       key,
-      value: valueOrigin(value),
+      value,
     }),
   );
 
@@ -108,7 +102,7 @@ Examples:
     handledBy(async () => (await import('./value-run.js')).handleWrite, {
       kind: 'merge',
       key,
-      value: valueOrigin(value),
+      value,
       procedure: String(options['with']),
       expects: expectationOf(options),
       reads: options['reads'] as readonly string[],
@@ -189,7 +183,7 @@ Examples:
     handledBy(async () => (await import('./value-run.js')).handleWrite, {
       kind: 'put',
       key,
-      value: valueOrigin(value),
+      value,
       ifAbsent: options['ifAbsent'] === true,
       ttlMs: typeof options['ttl'] === 'number' ? options['ttl'] : null,
     }),

@@ -18,7 +18,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import { secureDialer } from '../../net/secure-dialer.js';
 import { ReplicaConnection } from '../../rpc/client.js';
 import { printFailure, readStandardInput, show, showLines, showValue, valueFrom } from '../standard-streams.js';
-import type { ClientRequest, ValueOrigin } from './client-request.js';
+import type { ClientRequest } from './client-request.js';
 import { accepted, missingWritesError } from './connections.js';
 
 /** The maximum input size of a batch. Quoted operations may be longer than their content. */
@@ -185,17 +185,17 @@ export type WriteTask =
   | {
       readonly kind: 'put';
       readonly key: string;
-      readonly value: ValueOrigin;
+      readonly value: string;
       readonly ifAbsent: boolean;
       /** The time to live; null for no expiry. */
       readonly ttlMs: number | null;
     }
   | { readonly kind: 'increment'; readonly key: string; readonly by: number }
-  | { readonly kind: 'append'; readonly key: string; readonly value: ValueOrigin }
+  | { readonly kind: 'append'; readonly key: string; readonly value: string }
   | {
       readonly kind: 'merge';
       readonly key: string;
-      readonly value: ValueOrigin;
+      readonly value: string;
       /** `name@version`. */
       readonly procedure: string;
       /** The value that the merge expects; null for no expectation. */

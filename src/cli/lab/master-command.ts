@@ -33,7 +33,7 @@ Common options:
   --anomalies        name the lines that break a session guarantee
   --check            find typos and unknown names, without running the script
 
-More help:
+Exit status: 0 success, 1 a command or an expectation failed, 2 invalid input.
   barista help scripts          syntax, expectations and exit status
   barista help script-commands  all commands, and what they print
   barista help script-options   all options

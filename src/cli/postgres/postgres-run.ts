@@ -1,54 +1,58 @@
 import { BaristaError } from '../../base/errors.js';
 import { GroupAdmin, memberNamed } from '../../client/group/group-admin.js';
+import type { GroupReport } from '../../client/group/group-report.js';
 import { postgresPeersOf } from '../../client/group/postgres-members.js';
 import { PostgresOperator, refusal, SEE_STATUS } from '../../client/group/postgres-operator.js';
 import { checkPostgresVersions } from '../../group/host/postgres-command.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { showLines } from '../standard-streams.js';
 
-/** Executes `barista postgres`. Returns the lines to print. */
-export async function postgresLines(
-  request: Pick<ClientRequest, 'at' | 'timeoutMs' | 'tls'>,
-  { action, member, isConfirmed }: PostgresTask,
-): Promise<readonly string[]> {
+export const pause = (request: ClientRequest) => operate(request, (operator) => operator.setPaused(true));
+
+export const resume = (request: ClientRequest) => operate(request, (operator) => operator.setPaused(false));
+
+export const switchOver = (request: ClientRequest, id: string) =>
+  operate(request, (operator, report) => operator.switchOver(peerNamed(id, report)));
+
+export const restart = (request: ClientRequest, id: string) =>
+  operate(request, (operator, report) => operator.restart(peerNamed(id, report)));
+
+export function adopt(request: ClientRequest, id: string, { yes }: { readonly yes?: true }): Promise<number> {
+  return operate(request, (operator, report) => {
+    const target = peerNamed(id, report);
+    const others = report.state.members.filter(({ number, part }) => number !== target.number && part !== 'witness');
+    return operator.adopt(
+      target,
+      others.map(({ replica }) => replica),
+      yes === true,
+    );
+  });
+}
+
+function peerNamed(id: string, report: GroupReport) {
+  const { number } = memberNamed(id, report.state.members, report.state.group);
+  const target = postgresPeersOf(report).find((peer) => peer.number === number);
+  if (target === undefined) throw refusal(`replica ${id} does not respond, or does not run PostgreSQL`);
+  return target;
+}
+
+/** Runs `work` once the group has a leader, and prints its lines. */
+async function operate(
+  request: ClientRequest,
+  work: (operator: PostgresOperator, report: GroupReport) => Promise<readonly string[]>,
+): Promise<number> {
   const deadline = Date.now() + request.timeoutMs;
   const admin = new GroupAdmin(request);
   try {
     await admin.untilLeader();
     const report = await admin.report();
-    const { members, group } = report.state;
     const peers = postgresPeersOf(report);
     checkPostgresVersions(peers.map(({ replica, postgres }) => [replica, postgres]));
-    const operator = new PostgresOperator(admin, peers, deadline);
-    if (action === 'pause' || action === 'resume') return await operator.setPaused(action === 'pause');
-    const { number } = memberNamed(member ?? '', members, group);
-    const target = peers.find((peer) => peer.number === number);
-    if (target === undefined) throw refusal(`replica ${member} does not respond, or does not run PostgreSQL`);
-    if (action === 'switchover') return await operator.switchOver(target);
-    if (action === 'restart') return await operator.restart(target);
-    const others = members.filter((other) => other.number !== number && other.part !== 'witness');
-    return await operator.adopt(
-      target,
-      others.map(({ replica }) => replica),
-      isConfirmed,
-    );
+    await showLines(await work(new PostgresOperator(admin, peers, deadline), report));
+    return 0;
   } catch (thrown) {
     throw thrown instanceof BaristaError && thrown.code === 'ERR_GROUP' ? thrown.advised(SEE_STATUS) : thrown;
   } finally {
     admin.close();
   }
 }
-
-export async function handlePostgres(request: ClientRequest, task: PostgresTask): Promise<number> {
-  await showLines(await postgresLines(request, task));
-  return 0;
-}
-
-/** Operates the PostgreSQL of a group. `member` is the id of a replica. */
-export type PostgresTask = {
-  readonly kind: 'postgres';
-  readonly action: 'switchover' | 'pause' | 'resume' | 'restart' | 'adopt';
-  readonly member: string | null;
-  /** True to perform an adoption instead of only describing it. */
-  readonly isConfirmed: boolean;
-};

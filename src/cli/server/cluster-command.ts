@@ -61,6 +61,11 @@ of the console; see barista console --help.
 With --console and without --data-dir, data is kept in a temporary directory, so
 that a stopped replica keeps it. The directory is removed on exit.
 
+Exit status:
+  1      a replica cannot start, or all have exited
+  2      invalid option
+  128+N  stopped by signal N: 130 for Ctrl-C
+
 Examples:
   barista cluster 3
   barista cluster 3 --console

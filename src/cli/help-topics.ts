@@ -1,23 +1,41 @@
 import { type Command, Help } from 'commander';
-import { describeCommands } from '../../../master/commands/commands.js';
-import { HELP_LAYOUT, type HelpTopic } from '../help.js';
-import { simulationHelp } from './simulation-help.js';
+import { describeCommands } from '../../master/commands/commands.js';
+import { CONNECTION_OPTIONS, HELP_LAYOUT, type HelpTopic } from './help.js';
+import { simulationHelp } from './lab/simulation-help.js';
+import { commandNamed } from './subcommands.js';
 
 /** Returns the text of `barista help TOPIC`. */
-export function topicHelp(topic: HelpTopic, master: Command): string {
+export function topicHelp(topic: HelpTopic, program: Command): string {
+  const help = Object.assign(new Help(), HELP_LAYOUT);
   switch (topic) {
+    case 'connections': {
+      const { options } = commandNamed(program, 'get') as Command;
+      const shared = options.filter(({ helpGroupHeading }) => helpGroupHeading === CONNECTION_OPTIONS);
+      const width = Math.max(...shared.map(({ flags }) => flags.length));
+      const items = shared.map((option) => help.formatItem(option.flags, width, help.optionDescription(option), help));
+      return `${CONNECTIONS}\n${CONNECTION_OPTIONS}\n${items.join('\n')}\n${ENVIRONMENT}`;
+    }
     case 'scripts':
       return SCRIPTS;
     case 'script-commands':
       return `Script commands, and their results on standard output ("->"):\n${describeCommands()}\n${NOTATION}`;
-    case 'script-options': {
-      const help = Object.assign(new Help(), HELP_LAYOUT);
-      return `${help.formatHelp(master, help)}${OPTIONS}`;
-    }
+    case 'script-options':
+      return `${help.formatHelp(commandNamed(program, 'master') as Command, help)}${OPTIONS}`;
     case 'simulations':
       return simulationHelp();
   }
 }
+
+const CONNECTIONS = `A command that has --at connects to running replicas. Its help says how it uses
+several addresses, and gives its default for --timeout. It also takes these
+options.
+`;
+
+const ENVIRONMENT = `
+Environment:
+  BARISTA_AT     the default for --at, as a comma-separated list
+  BARISTA_TOKEN  a user token, if neither --token-file nor --tls-cert is given
+`;
 
 const NOTATION = `
 Servers and clients share one namespace of IDs. TIME is the timestamp assigned

@@ -181,6 +181,11 @@ export interface Site extends Registration, Credentials {
   readonly caughtUpAt: number | null;
 }
 
+export interface AgedRow extends Row {
+  /** For how many milliseconds the key has had this row; null if that is unknown. */
+  readonly ageMs: number | null;
+}
+
 /**
  * The database behind a hub. Each call is atomic and is attempted once. After a rejection its outcome is unknown.
  * Implementations pass the suite in tests/hub/engine-conformance.ts.
@@ -263,8 +268,8 @@ export interface Engine {
     after: string,
   ): Promise<{ readonly keys: readonly KeyCount[]; readonly next: string | null }>;
   get(site: string, key: string): Promise<Row | null>;
-  /** For how many milliseconds the key has had its present row; null if it has none, or that is unknown. */
-  ageOf(site: string, key: string): Promise<number | null>;
+  /** Like `get`, with their ages, for the first of these keys, and as many more as fit. */
+  agedRows(site: string, keys: readonly string[]): Promise<readonly (AgedRow | null)[]>;
   /** The last value of a key from outside the ranges that a write within them has replaced or deleted, with its state. */
   displaced(site: string, key: string, ranges: StampRanges): Promise<Row | null>;
   /** The value of a key that was archived last, apart from rejected ones. */

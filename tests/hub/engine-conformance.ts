@@ -522,6 +522,20 @@ export function runEngineConformance(database) {
     expect(found.map(({ key }) => key)).toEqual(keys.slice(0, found.length));
   });
 
+  test('rows come with their ages in the order of their keys, many in one call', async () => {
+    const site = await newSite();
+    const large = Array.from({ length: 6 }, (_, i) => row(`large/${i}`, `${i}`.repeat(400_000)));
+    for (const one of [...large, row('a', '1'), row('b', '2')]) await commit(site, [one]);
+    const small = await engine.agedRows(site, ['b', 'none', 'a']);
+    expect(small.map((it) => it && Buffer.from(it.value).toString())).toEqual(['2', null, '1']);
+    expect(small[0].ageMs).toBeTypeOf('number');
+    const keys = large.map(({ key }) => key).toReversed();
+    const found = await engine.agedRows(site, keys);
+    expect(found.length).toBeGreaterThan(0);
+    expect(found.length).toBeLessThan(keys.length);
+    expect(found.map(({ key }) => key)).toEqual(keys.slice(0, found.length));
+  });
+
   test('a sweep keeps expired rows', async () => {
     const site = await newSite();
     await commit(site, [

@@ -1,7 +1,7 @@
 import type * as Driver from 'mongodb';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
-import type { StampRanges } from '../engine.js';
+import type { AgedRow, StampRanges } from '../engine.js';
 import {
   type Contact,
   type Credentials,
@@ -434,12 +434,18 @@ export class MongoEngine implements Engine {
     return stored === null ? null : visibleRowOf(stored);
   }
 
-  async ageOf(site: string, key: string): Promise<number | null> {
-    const stored = await this.#rows.values.findOne<StoredRow>(
-      { site, key },
-      { ...LIMITED, projection: { changedAt: 1 } },
+  async agedRows(site: string, keys: readonly string[]): Promise<readonly (AgedRow | null)[]> {
+    const { page, isFull } = await pageOf(
+      this.#rows.values.find<StoredRow>({ site, key: { $in: keys } }, WITHOUT_JSON),
     );
-    return stored?.changedAt === undefined ? null : Date.now() - stored.changedAt.getTime();
+    // A full page may omit keys that have rows.
+    if (isFull && page.length < keys.length) return this.agedRows(site, keys.slice(0, page.length));
+    const found = new Map(page.map((stored) => [stored.key, stored]));
+    return keys.map((key) => {
+      const stored = found.get(key);
+      if (stored === undefined) return null;
+      return { ...visibleRowOf(stored), ageMs: stored.changedAt ? Date.now() - stored.changedAt.getTime() : null };
+    });
   }
 
   displaced(site: string, key: string, ranges: StampRanges): Promise<Row | null> {

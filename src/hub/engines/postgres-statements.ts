@@ -169,7 +169,13 @@ export const STATEMENTS = {
     ) select last from next`,
   sweepEach: 'select hub.sweep_each($1, $2)',
   get: `select ${ROW} from hub.values where site = $1 and key = $2`,
-  ageOf: `select ${milliseconds('now() - changed_at')} as age from hub.values where site = $1 and key = $2`,
+  agedRows: paged(
+    `select number, found.* from unnest($2::text[]) with ordinality as wanted (key, number) left join lateral (
+      select ${ROW}, ${milliseconds('now() - changed_at')} as age from hub.values where site = $1 and key = wanted.key
+    ) as found on true`,
+    'number',
+    `coalesce(${VALUE_SIZE}, 0)`,
+  ),
   displaced: `select ${ROW}, state from hub.displaced
     where site = $1 and key = $2 and hub.is_rejected(displaced_by, $3) and not hub.is_rejected(stamp, $3)
     order by displaced_at desc limit 1`,

@@ -1,6 +1,6 @@
 import pg from 'pg';
 import { BaristaError } from '../../base/errors.js';
-import type { StampRanges } from '../engine.js';
+import type { AgedRow, StampRanges } from '../engine.js';
 import {
   type Contact,
   type Credentials,
@@ -239,8 +239,10 @@ export class PostgresEngine implements Engine {
     return (await this.#query<StoredRow>('get', site, keyColumnOf(key))).map(rowOf)[0] ?? null;
   }
 
-  async ageOf(site: string, key: string): Promise<number | null> {
-    return (await this.#query<{ age: number | null }>('ageOf', site, keyColumnOf(key)))[0]?.age ?? null;
+  async agedRows(site: string, keys: readonly string[]): Promise<readonly (AgedRow | null)[]> {
+    type Stored = (StoredRow & { age: number | null }) | { key: null };
+    const stored = await this.#query<Stored>('agedRows', site, arrayOf(TEXT, keys.map(keyColumnOf)));
+    return stored.map((one) => (one.key === null ? null : { ...rowOf(one), ageMs: one.age }));
   }
 
   async displaced(site: string, key: string, ranges: StampRanges): Promise<Row | null> {

@@ -2,7 +2,7 @@ import { sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { quoted } from '../../base/printable.js';
 import { HYBRID_TICKS_PER_MS } from '../../kv/core/time/clock.js';
-import type { Engine, Row, Site } from '../engine.js';
+import type { AgedRow, Engine, Row, Site } from '../engine.js';
 import { DROP_AGE_MS_DEFAULT } from '../limits.js';
 import { digestOfValue, type Holdings } from '../protocol.js';
 import { decodeCursor } from '../site/cursor.js';
@@ -10,7 +10,7 @@ import { stampOfRow } from '../site/state-codec.js';
 
 /* Tells a site which of its values it may drop. */
 
-export type HoldingEngine = Pick<Engine, 'get' | 'ageOf' | 'statesOf' | 'lastArchived' | 'commit'>;
+export type HoldingEngine = Pick<Engine, 'agedRows' | 'statesOf' | 'lastArchived' | 'commit'>;
 
 /** How often a resend tries to get between two pages of a busy site. */
 const RESEND_ATTEMPTS_MAX = 5;
@@ -34,19 +34,22 @@ export async function holdingsOf(
 
   const wasReceived = receivedAt(site);
   const found: Holding[] = [];
-  for (const asked of digests) {
-    const current = await engine.get(site.name, asked.key);
+  const rows: (AgedRow | null)[] = [];
+  const keys = digests.map(({ key }) => key);
+  for (const [at, asked] of digests.entries()) {
+    if (rows.length === 0) rows.push(...(await engine.agedRows(site.name, keys.slice(at))));
+    const current = rows.shift() ?? null;
     if (current === null) found.push(wasReceived(asked) ? await holdingOfGone(engine, site.name, asked) : 'lacking');
     else if (!matches(current, asked)) found.push('lacking');
-    else found.push(minAgeMs > 0 && (await ageOf(engine, site.name, current)) < minAgeMs ? 'young' : 'held');
+    else found.push(minAgeMs > 0 && ageOf(current) < minAgeMs ? 'young' : 'held');
   }
   const are = (holding: Holding): readonly boolean[] => found.map((it) => it === holding);
   return { held: are('held'), young: are('young'), removed: are('removed') };
 }
 
 /** Rows of earlier revisions may have no time of arrival. That of their write is the best estimate. */
-async function ageOf(engine: HoldingEngine, site: string, row: Row): Promise<number> {
-  return (await engine.ageOf(site, row.key)) ?? Date.now() - (stampOfRow(row)?.acceptTime ?? 0) / HYBRID_TICKS_PER_MS;
+function ageOf(row: AgedRow): number {
+  return row.ageMs ?? Date.now() - (stampOfRow(row)?.acceptTime ?? 0) / HYBRID_TICKS_PER_MS;
 }
 
 /**

@@ -1,5 +1,6 @@
 import { compareKeys } from '../../../src/base/ids.js';
 import {
+  type AgedRow,
   type Contact,
   type Entry,
   type FeedEntry,
@@ -123,8 +124,9 @@ export class ModelEngine implements AnsweringEngine {
     return row !== undefined && kindOf(row) === 'value' ? row : null;
   }
 
-  async ageOf(): Promise<number | null> {
-    return null;
+  async agedRows(site: string, keys: readonly string[]): Promise<readonly (AgedRow | null)[]> {
+    const rows = await Promise.all(keys.slice(0, PAGE_ROWS).map((key) => this.get(site, key)));
+    return rows.map((row) => row && { ...row, ageMs: null });
   }
 
   async displaced(): Promise<Row | null> {

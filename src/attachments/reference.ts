@@ -3,6 +3,8 @@ import { BaristaError } from '../base/errors.js';
 
 /** The maximum size of an attachment. */
 export const ATTACHMENT_BYTES_MAX = 1024 ** 3;
+/** The most contents about which a device asks a server in one request. */
+export const CHECKED_MAX = 200;
 
 /** Identifies the content of an attachment. */
 export interface Content {

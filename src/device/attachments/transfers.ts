@@ -88,6 +88,11 @@ class Transfers implements AttachmentModule {
           (receipt) => done(succeed(receipt)),
           (thrown) => done(fail(toBaristaError(thrown))),
         ),
+      check: (server, contents, done) =>
+        void http.check(server, contents).then(
+          (inventory) => done(succeed(inventory)),
+          (thrown) => done(fail(toBaristaError(thrown))),
+        ),
       tell: (notice) => this.tell(notice),
       changed: (id) => {
         for (const wake of this.#waiting.get(id ?? '') ?? []) wake();

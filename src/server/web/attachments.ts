@@ -1,14 +1,23 @@
 import { pipeline } from 'node:stream/promises';
 import { BLOCK_BYTES } from '../../attachments/hashing.js';
 import { BYTES_TYPE, passiveType } from '../../attachments/passive-type.js';
-import { ATTACHMENT_BYTES_MAX, type AttachmentReference, isContent, REFERENCES } from '../../attachments/reference.js';
+import {
+  ATTACHMENT_BYTES_MAX,
+  type AttachmentReference,
+  CHECKED_MAX,
+  isContent,
+  REFERENCES,
+} from '../../attachments/reference.js';
 import { BaristaError } from '../../base/errors.js';
+import { parseLimited } from '../../base/json-scanner.js';
 import { TTL_MS_MAX } from '../../base/limits.js';
 import { promised } from '../../base/outcome.js';
 import { quoted } from '../../base/printable.js';
+import { isReservedKey } from '../../base/reserved-keys.js';
 import type { Attachments } from '../../client/session/attachments.js';
 import { openSession } from '../../client/session/open-session.js';
 import type { Route } from '../../client/session/route.js';
+import { isUnder } from '../../device/protocol/values.js';
 import type { AttachmentName, ReadAttachmentReply } from '../../kv/core/messages/attachment.js';
 import type { AttachmentService } from '../attachments/service.js';
 import {
@@ -49,11 +58,13 @@ export function attachmentsRoute(parts: Parts): WebRoute {
     call.response.setHeader('barista-holder', encodeURI(parts.attachments.holder));
     const isRead = request.method === 'GET' || request.method === 'HEAD';
     const encoded = path.length > 1 ? path : `/${encodeURIComponent(query.get('key') ?? '')}`;
-    const key = keyOf(encoded, grant, isRead || isQuestion(call) ? 'read' : 'write');
-    checkParameters(
-      call,
-      request.method === 'PUT' ? ['key', 'ttlMs'] : ['key', 'hash', 'size', ...(isRead ? ['bytes'] : [])],
-    );
+    const isCheck = request.method === 'PATCH' && path.length <= 1 && query.size === 1 && query.has('check');
+    const key = isCheck ? '' : keyOf(encoded, grant, isRead || isQuestion(call) ? 'read' : 'write');
+    if (!isCheck)
+      checkParameters(
+        call,
+        request.method === 'PUT' ? ['key', 'ttlMs'] : ['key', 'hash', 'size', ...(isRead ? ['bytes'] : [])],
+      );
     if (!isRead) checkWriteHeaders(call);
     const own = [...inFlight].filter(({ user }) => user === grant.user).length;
     if (inFlight.size >= TRANSFERS_MAX || own >= USER_TRANSFERS_MAX) {
@@ -62,7 +73,8 @@ export function attachmentsRoute(parts: Parts): WebRoute {
     const transfer = { user: grant.user };
     inFlight.add(transfer);
     try {
-      if (isRead) await sendContent(host, call, key);
+      if (isCheck) await sendInventory(host, call, grant);
+      else if (isRead) await sendContent(host, call, key);
       else await (request.method === 'PUT' ? receiveWhole(host, call, key, grant) : receivePiece(host, call, key));
     } finally {
       inFlight.delete(transfer);
@@ -136,6 +148,33 @@ async function receivePiece({ attachments }: Host, call: WebCall, key: string): 
   const mayAsk = bytes.length === 0;
   const replicated = received >= name.size && (!hasPeers || (mayAsk && (await attachments.isAtPeer(name))));
   sendJson(call.response, 200, { received, replicated });
+}
+
+/** Says for each content in the body whether its key refers to it, and the server has it whole. Unreadable keys give false. */
+async function sendInventory({ attachments }: Host, { request, response }: WebCall, grant: WebGrant): Promise<void> {
+  const names = namesIn(await readBody(request, BLOCK_BYTES));
+  const isHeld = (name: AttachmentName): boolean =>
+    isUnder(grant.read, name.key) &&
+    !isReservedKey(name.key) &&
+    attachments.isReferenced(name) &&
+    attachments.store.has(name);
+  sendJson(response, 200, { held: names.map(isHeld) });
+}
+
+function namesIn(body: Buffer): readonly AttachmentName[] {
+  let cause: unknown;
+  try {
+    const names = parseLimited(body.toString()) as readonly AttachmentName[];
+    if (names.length <= CHECKED_MAX && names.every((name) => typeof name.key === 'string' && isContent(name)))
+      return names;
+  } catch (thrown) {
+    cause = thrown;
+  }
+  throw new BaristaError(
+    'ERR_OPTION',
+    `the body must be an array of up to ${CHECKED_MAX} objects with key, hash and size`,
+    { cause },
+  );
 }
 
 /** A piece without bytes only asks how much the server has. It changes nothing, unless the content is empty. */

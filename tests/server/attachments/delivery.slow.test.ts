@@ -460,3 +460,38 @@ test("a device's requests for content lose their authorization with a disconnect
   web.devices.disconnect('ana');
   expect(await statusOf('ana')).toBe(403);
 });
+
+test('after a restart, a device checks its content in few requests, and sends again only what the server lacks', async () => {
+  const state = await shop();
+  const pad = await device(state.url);
+  const put = async (key) => (await pad.photos.put(key, noise(100 + key.length))).uploaded();
+  for (let i = 0; i < 30; i++) await put(`${i}`);
+  await state.backup();
+  await (await pad.photos.put('late', noise(77))).uploaded();
+  await pad.synced();
+
+  const bodies = [];
+  intercepting((init, send) => {
+    bodies.push(init.body?.length ?? 0);
+    return send();
+  });
+  await state.restore();
+  await until(async () => (await (await photos(state.a).get('late'))?.bytes().catch(() => null))?.length === 77);
+  await until(() => bodies.some((length) => length > 1_000));
+  expect(bodies.length).toBeLessThan(12);
+});
+
+test('a check of several contents tells nothing of keys that the user may not read', async () => {
+  const state = await shop({ authorize: ({ user }) => ({ user, read: ['photo/open/'], write: [] }) });
+  const names = [];
+  for (const key of ['open/1', 'secret/1']) {
+    await photos(state.a).put(key, noise(100));
+    const { hash, size } = await photos(state.a).get(key);
+    names.push({ key: `photo/${key}`, hash, size });
+  }
+  const headers = { authorization: 'Bearer ana', 'barista-user': 'ana' };
+  const check = (body) => fetch(`${state.url}/attachments?check`, { method: 'PATCH', headers, body });
+  expect(await (await check(JSON.stringify(names))).json()).toEqual({ held: [true, false] });
+  for (const body of ['{', 'null', '"ab"', '[null]', JSON.stringify(Array(201).fill(names[0]))])
+    expect((await check(body)).status).toBe(400);
+});

@@ -19,6 +19,10 @@ export class Turns {
     this.#ranks[rank] = (this.#ranks[rank] ?? new Set<string>()).add(id);
   }
 
+  waiting(rank: number): Iterable<string> {
+    return this.#ranks[rank] ?? [];
+  }
+
   take(): string | undefined {
     const [id] = this.#ranks[this.lowest] ?? [];
     if (id !== undefined) this.set(id, null);

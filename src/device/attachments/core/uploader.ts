@@ -1,5 +1,6 @@
+import { CHECKED_MAX } from '../../../attachments/reference.js';
 import { BaristaError } from '../../../base/errors.js';
-import type { Done } from '../../../base/outcome.js';
+import { type Done, succeed } from '../../../base/outcome.js';
 import type { Random } from '../../../base/random.js';
 import { backoffMs } from '../../../base/retry/backoff.js';
 import { runTask, type Task, until } from '../../../base/task.js';
@@ -41,12 +42,20 @@ export type Receipt = { readonly holder: string | null } & (
   | { readonly kind: 'denied'; readonly message: string }
 );
 
+/** A server's answer for several contents: whether it has each of them whole, under its key. */
+export interface Inventory {
+  readonly holder: string | null;
+  readonly held: readonly boolean[];
+}
+
 export interface UploaderParts {
   readonly keys: Keys;
   readonly ledger: Ledger;
   readonly blockBytes: number;
   /** Sends as much of `bytes` as suits the link. Without bytes, it asks how much the server has. */
   send(server: string, held: Held, offset: number, bytes: Uint8Array | null, done: Done<Receipt>): void;
+  /** Asks about several contents in one request. */
+  readonly check?: (server: string, contents: readonly Held[], done: Done<Inventory>) => void;
   /** A server has this many bytes of an upload. */
   progressed(id: string, bytes: number): void;
   /** `error` or `isBusy` may have changed. */
@@ -95,6 +104,8 @@ export class Uploader {
   readonly #offsets = new Map<string, number>();
   /** The entries that the user may not ask the server about on this connection. */
   readonly #unasked = new Set<string>();
+  /** The entries that a request for several has not confirmed on this connection. Each is asked about alone. */
+  readonly #doubted = new Set<string>();
   /** The timers of the entries that a `put` may still be working on. */
   readonly #recent = new Map<string, Cancel>();
   #isActive = false;
@@ -185,7 +196,7 @@ export class Uploader {
   #restart(): void {
     for (const { cancel } of this.#backoffs.values()) cancel?.();
     this.#cancelPause?.();
-    for (const state of [this.#backoffs, this.#unasked, this.#offsets]) state.clear();
+    for (const state of [this.#backoffs, this.#unasked, this.#doubted, this.#offsets]) state.clear();
     this.#holders = new Set();
     this.#failures = 0;
     this.#cancelPause = null;
@@ -272,16 +283,54 @@ export class Uploader {
       if (rank === CHECK && this.#holders.size === 0 && this.#running.size > 0) break;
       const entry = ledger.entries.get(this.#turns.take() as string) as Entry;
       const server = servers[this.#failures % servers.length] as string;
-      this.#running.add(entry.id);
-      runTask(rank === LOCAL ? this.#tidy(entry) : this.#transfer(entry, server, rank), (outcome) => {
-        this.#running.delete(entry.id);
+      const all = rank === CHECK ? this.#checkedWith(entry) : [entry];
+      for (const { id } of all) this.#running.add(id);
+      const transfer = (): Task<void> =>
+        all.length > 1 ? this.#checkAll(all, server) : this.#transfer(entry, server, rank);
+      runTask(rank === LOCAL ? this.#tidy(entry) : transfer(), (outcome) => {
+        for (const { id } of all) this.#running.delete(id);
         if (!outcome.ok) this.#fail(entry.id, outcome.error);
-        this.#consider(entry.id);
+        for (const { id } of all) this.#consider(id);
         this.#startSoon();
       });
     }
     this.#isDue = false;
     changed();
+  }
+
+  /** Takes the turns of the entries that one request can check together with this one. A restart of a server makes all due. */
+  #checkedWith(first: Entry): readonly Entry[] {
+    const { ledger, check } = this.#parts;
+    const isRoutine = ({ id, isQueued, isReplicated }: Entry): boolean =>
+      !isQueued && isReplicated === true && !this.#doubted.has(id);
+    const all = [first];
+    if (check === undefined || this.#holders.size === 0 || !isRoutine(first)) return all;
+    for (const id of this.#turns.waiting(CHECK)) {
+      if (all.length === CHECKED_MAX) break;
+      const entry = ledger.entries.get(id) as Entry;
+      if (!isRoutine(entry)) continue;
+      all.push(entry);
+      this.#turns.set(id, null);
+    }
+    return all;
+  }
+
+  *#checkAll(entries: readonly Entry[], server: string): Task<void> {
+    const { ledger, check } = this.#parts;
+    const holders = this.#holders;
+    // After a failure, the requests for single entries find its cause.
+    const none = succeed({ holder: null, held: [] });
+    const inventory = yield* until<Inventory>((done) =>
+      check?.(server, entries, (outcome) => done(outcome.ok ? outcome : none)),
+    );
+    if (holders !== this.#holders) return;
+    const holder = inventory.holder ?? this.#unnamed;
+    if (inventory.held.length > 0) this.#meet(holder);
+    for (const [at, { id }] of entries.entries()) {
+      const entry = ledger.entries.get(id);
+      if (inventory.held[at] === true && entry?.isQueued === false) this.#settle(entry, holder, true);
+      else this.#doubted.add(id);
+    }
   }
 
   /** Removes content whose write was dismissed or never made, and old records. */

@@ -84,15 +84,6 @@ function trickleCost({ rows }: Result): string {
   return `${row.slowMb} MB`;
 }
 
-/** The cores for the 100,000 rows a second of the scaling estimate. */
-function hubCores({ rows }: Result): string {
-  const cores = (cost = ''): string => `${(Number(cost.replace(/\D/g, '')) / 10).toFixed(0)} cores`;
-  const lines = rows.map(
-    ({ measure, barista, beside }) => `| ${measure.split(', ')[1]} | ${cores(barista)} | ${cores(beside)} |`,
-  );
-  return ['| Measured with | Workers at peaks | Engine at peaks |', '|---|---:|---:|', ...lines, '', ''].join('\n');
-}
-
 /** Replaces what follows each match of `begin`, whose group names the result if it is not that of the quick run. */
 function rewrite(page: string, begin: string, render: (result: Result) => string): void {
   const before = readFileSync(pathOf(page), 'utf8');
@@ -106,7 +97,6 @@ function rewrite(page: string, begin: string, render: (result: Result) => string
 }
 
 for (const page of ['bench/README.md', 'docs/PERFORMANCE.md']) rewrite(page, '<!-- bench ([\\w-]+) -->\\n', tableOf);
-rewrite('docs/start/scaling.md', '<!-- cores (hub-mix) -->\\n', hubCores);
 rewrite('docs/PERFORMANCE.md', '<!-- headlines -->\\n', headlines);
 rewrite('README.md', '<!-- share (link-stories) -->', linkShare);
 rewrite('README.md', '<!-- throughput -->', throughput);

@@ -13,7 +13,7 @@ import { median, printRows, type Row, report } from './measure.js';
 import { IS_SHORT, startPlain } from './postgres-peers.js';
 import { freePort, freshPath, killed, minded } from './scratch.js';
 
-/* The mix of docs/start/scaling.md: a tenth of the writes create keys, and each write also updates its device's mark. */
+/* A tenth of the writes create keys, and each write also updates its device's mark. */
 
 const SITES = IS_SHORT ? [4] : [20, 200];
 const [PAGES, ROUNDS] = IS_SHORT ? [40, 1] : [600, 3];

@@ -16,7 +16,7 @@ async function bundled(contents, options = {}) {
   return outputFiles[0].text;
 }
 
-/** Loads the module with only the globals that docs/guide/device-storage.md lists, and without newer methods. */
+/** Loads the module with only the globals that docs/internals/porting.md lists, and without newer methods. */
 async function onBarePlatform() {
   const { WebSocket } = await import('ws');
   const timers = { setTimeout, clearTimeout, queueMicrotask };

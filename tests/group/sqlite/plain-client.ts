@@ -13,7 +13,7 @@ const ONLY_SETTING = /^pragma (?!foreign_keys)\w+ = on$|^pragma foreign_keys = o
 const COUNTER = /(?:last_insert_rowid|changes)\(\)/;
 
 /**
- * The model of a client: plain SQLite on a connection of its own, plus the differences that docs/guide/sql.md lists. A library
+ * The model of a client: plain SQLite on a connection of its own, plus the differences that docs/internals/details/groups.md lists. A library
  * client gets a new connection for each call or transaction. A shell keeps one.
  */
 export class PlainClient {

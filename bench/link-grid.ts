@@ -9,7 +9,7 @@ import { startPlain } from './postgres-peers.js';
 import { killed } from './scratch.js';
 import { startWorker } from './worker.js';
 
-/* The share of a link that a backlog uses, for each rate and round trip. docs/PERFORMANCE.md has the method. */
+/* The share of a link that a backlog uses, for each rate and round trip. bench/README.md has the method. */
 
 const RATES = { '2 kB/s': 2e3, '20 kB/s': 2e4, '250 kB/s': 25e4, '1 MB/s': 1e6, '10 MB/s': 1e7 };
 const ROUND_TRIPS = { '50 ms': 50, '1 s': 1_000, '4 s': 4_000 };

@@ -1,4 +1,4 @@
-/* All three tables of "Thin links" in docs/PERFORMANCE.md. */
+/* The three benchmarks of thin links. */
 
 await import('./link-queue.js');
 await import('./link-grid.js');

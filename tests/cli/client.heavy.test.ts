@@ -923,7 +923,7 @@ describe('the arguments', () => {
         timeoutMs: 1500,
         tls: null,
         goal: null,
-        task: { kind: 'put', key: 'k', value: 'v', ifAbsent: false, ttlMs: null },
+        task: { kind: 'put', key: 'k', given: ['k', 'v', {}] },
       },
     ]);
     const waiting = await ask(...'delete k --replicated 2 --stable --replication-timeout 5s --at h:1'.split(' '));
@@ -933,15 +933,18 @@ describe('the arguments', () => {
     ]);
     const change = async (line: string): Promise<unknown> =>
       (await ask(...`${line} --at h:1`.split(' '))).asked.map((request) => (request as ClientRequest).task)[0];
-    expect(await change('increment k -5')).toMatchObject({ kind: 'increment', key: 'k', by: -5 });
-    expect(await change('increment k')).toMatchObject({ kind: 'increment', key: 'k', by: 1 });
-    expect(await change('append k -')).toMatchObject({ kind: 'append', key: 'k', value: '-' });
-    expect(await change('add-to-set k m')).toMatchObject({ kind: 'add-to-set', key: 'k', member: 'm' });
-    expect(await change('remove-from-set k m')).toMatchObject({ kind: 'remove-from-set', key: 'k', member: 'm' });
-    expect(await change('put k v --if-absent --ttl 2m')).toMatchObject({ kind: 'put', ifAbsent: true, ttlMs: 120_000 });
-    expect(await change('batch')).toMatchObject({ kind: 'batch', operations: [] });
+    expect(await change('increment k -5')).toMatchObject({ kind: 'increment', given: ['k', -5, {}] });
+    expect(await change('increment k')).toMatchObject({ kind: 'increment', given: ['k', 1, {}] });
+    expect(await change('append k -')).toMatchObject({ kind: 'append', given: ['k', '-', {}] });
+    expect(await change('add-to-set k m')).toMatchObject({ kind: 'add-to-set', given: ['k', 'm', {}] });
+    expect(await change('remove-from-set k m')).toMatchObject({ kind: 'remove-from-set', given: ['k', 'm', {}] });
+    expect(await change('put k v --if-absent --ttl 2m')).toMatchObject({
+      kind: 'put',
+      given: ['k', 'v', { ifAbsent: true, ttl: 120_000 }],
+    });
+    expect(await change('batch')).toMatchObject({ kind: 'batch', given: [[], {}] });
     expect((await ask('batch', 'put k v w', 'delete l', '--at', 'h:1', '--stable')).asked).toMatchObject([
-      { goal: { stable: true }, task: { kind: 'batch', operations: ['put k v w', 'delete l'] } },
+      { goal: { stable: true }, task: { kind: 'batch', given: [['put k v w', 'delete l'], {}] } },
     ]);
     expect((await ask('link', 'a=b=[::1]:4', '--at', 'h:1')).asked).toMatchObject([
       {

@@ -2,22 +2,14 @@ import { describeNoEffect } from '../../../master/output/format.js';
 import { lossyTextOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { printable } from '../../base/printable.js';
-import {
-  binary,
-  type Client,
-  type ConflictSelection,
-  type Missing,
-  type Session,
-  type Stamp,
-} from '../../client/library.js';
+import { binary, type Client, type ConflictSelection, type Session, type Stamp } from '../../client/library.js';
 import { readStamp } from '../../client/session/stamp.js';
-import type { WriteReply } from '../../kv/core/messages/messages.js';
 import type { AcceptStamp } from '../../kv/core/model/write.js';
 import { nameStamp, nameWrite } from '../../kv/core/model/write.js';
 import { showLines } from '../standard-streams.js';
 import type { ClientRequest } from './client-request.js';
 import { formatConflict, formatConflictJson, formatPastBase, formatPastWrite } from './conflict-format.js';
-import { accepted } from './connections.js';
+import { accepted, missingWritesError } from './connections.js';
 import { callMs, libraryClient } from './library-client.js';
 
 /** Yields the lines of a key's history, page by page. */
@@ -62,7 +54,10 @@ export async function* conflictLines(
 }
 
 /** Restores a lost write, or dismisses its conflict. */
-export async function resolve(request: ClientRequest, { kind, key, stamp }: ResolveTask): Promise<WriteReply> {
+export async function resolve(
+  request: ClientRequest,
+  { kind, key, stamp }: ResolveTask,
+): Promise<{ readonly stamp: Stamp }> {
   await using client = await libraryClient(request);
   const session = resolvingSession(client, request);
   const write = await (kind === 'restore' ? session.restore(key, stamp) : session.dismiss(key, stamp));
@@ -87,16 +82,6 @@ function resolvingSession(client: Client, request: ClientRequest): Session<Uint8
   return client.session({ codec: binary, timeoutMs: callMs(request), onMissing: 'try-another', retryAt });
 }
 
-function missingWritesError({ missing, lost }: Missing): BaristaError {
-  const stamps = missing.map(nameStamp).join(', ');
-  if (lost === true) {
-    const advice = 'Check the write ID. Waiting does not help, unless that replica returns with its data.';
-    const message = `no member has the write ${stamps}, and its replica was retired, replaced or reverted`;
-    return new BaristaError('ERR_DEP', message, { advice, reason: 'writes-lost' });
-  }
-  return new BaristaError('ERR_DEP', `no responding replica has the write ${stamps}`);
-}
-
 export async function handleHistory(request: ClientRequest, task: HistoryTask): Promise<number> {
   for await (const lines of historyLines(request, task)) await showLines(lines);
   return 0;
@@ -110,7 +95,7 @@ export async function handleDismissAll(request: ClientRequest, { selection }: Di
   await using client = await libraryClient(request);
   const { count, last } = await resolvingSession(client, request).dismiss(selection);
   if ('prefix' in selection) await showLines([String(count)]);
-  const status = last === null ? 0 : await accepted(request, { kind: 'accepted', stamp: last.stamp });
+  const status = last === null ? 0 : await accepted(request, last);
   const given =
     'prefix' in selection
       ? count

@@ -3,8 +3,8 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { assert, fail, succeed } from '../../base/outcome.js';
 import { Failover, UNTIMED } from '../../base/retry/failover.js';
 import { isUnreachable } from '../../base/retry/failures.js';
-import type { WriteReply } from '../../kv/core/messages/messages.js';
-import type { VersionVector } from '../../kv/core/model/version-vector.js';
+import type { Missing, Stamp } from '../../client/session/calls.js';
+import { nameStamp } from '../../kv/core/model/write.js';
 import { type SecureDialer, secureDialer } from '../../net/secure-dialer.js';
 import { ReplicaConnection } from '../../rpc/client.js';
 import type { ClientRequest } from './client-request.js';
@@ -55,19 +55,27 @@ export async function withConnection<T>(
   }
 }
 
-export async function accepted({ at, timeoutMs, tls, goal }: ClientRequest, reply: WriteReply): Promise<number> {
-  if (reply.kind === 'missing') throw missingWritesError(reply.missing);
+export async function accepted(
+  { at, timeoutMs, tls, goal }: ClientRequest,
+  { stamp }: { readonly stamp: Stamp },
+): Promise<number> {
   if (goal === null) return 0;
   const { waitForWrite } = await import('../../client/wait-for-write.js');
   const { WRITE_SUCCEEDED } = await import('../../client/session/write-progress.js');
   try {
-    await waitForWrite(at, secureDialer(tls), timeoutMs, reply.stamp, goal);
+    await waitForWrite(at, secureDialer(tls), timeoutMs, stamp, goal);
   } catch (thrown) {
     throw toBaristaError(thrown).advised(WRITE_SUCCEEDED);
   }
   return 0;
 }
 
-export function missingWritesError(missing: VersionVector): BaristaError {
-  return new BaristaError('ERR_DEP', `no responding replica has the writes that the session depends on: ${missing}`);
+export function missingWritesError({ missing, lost }: Missing): BaristaError {
+  const stamps = missing.map(nameStamp).join(', ');
+  if (lost === true) {
+    const advice = 'Check the write ID. Waiting does not help, unless that replica returns with its data.';
+    const message = `no member has the write ${stamps}, and its replica was retired, replaced or reverted`;
+    return new BaristaError('ERR_DEP', message, { advice, reason: 'writes-lost' });
+  }
+  return new BaristaError('ERR_DEP', `no responding replica has the write ${stamps}`);
 }

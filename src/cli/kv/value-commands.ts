@@ -1,7 +1,15 @@
 import { type Command, Option } from 'commander';
 import { OPERATION_FORMS } from '../../../master/parsing/operation-syntax.js';
 import { change, readsOption, ttl } from '../option-values.js';
-import { addCommand, addWriteCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from './client-command.js';
+import {
+  addCommand,
+  addWriteCommand,
+  handle,
+  onAction,
+  PRINTING_HELP,
+  type Run,
+  SILENT_HELP,
+} from './client-command.js';
 import { handledBy } from './client-request.js';
 
 const WRITES_HELP = `
@@ -37,13 +45,7 @@ the wrong type or the result would be too large, the write has no effect: the
 command prints a warning on standard error and exits with status 0.
 `;
 
-function expectationOf(
-  options: Readonly<Record<string, unknown>>,
-): { kind: 'value'; text: string } | { kind: 'absent' } | null {
-  if (options['expectsAbsent'] === true) return { kind: 'absent' };
-  const { expects } = options;
-  return typeof expects === 'string' ? { kind: 'value', text: expects } : null;
-}
+const handlers = () => import('./value-run.js');
 
 /** Adds the commands that modify the current value. */
 export function addChangeCommands(program: Command, run: Run): void {
@@ -54,9 +56,7 @@ export function addChangeCommands(program: Command, run: Run): void {
     .argument('[N]', 'an integer', change, 1)
     .addHelpText('after', WRITES_HELP + ORDER_HELP + SILENT_HELP)
     .addHelpText('after', '\nExamples:\n  barista increment stock/espresso 12\n  barista increment stock/espresso -1');
-  onAction<readonly [string, number]>(increment, 'first', run, ([key, by]) =>
-    handledBy(async () => (await import('./value-run.js')).handleWrite, { kind: 'increment', key, by }),
-  );
+  handle(increment, run, async () => (await handlers()).increment);
 
   const append = addWriteCommand(program, 'append')
     .summary('append to a value')
@@ -65,13 +65,7 @@ export function addChangeCommands(program: Command, run: Run): void {
     .argument('<VALUE>', 'the text to append; "-" reads standard input')
     .addHelpText('after', WRITES_HELP + ORDER_HELP + SILENT_HELP)
     .addHelpText('after', "\nExample:\n  barista append table-4 ', one ristretto'");
-  onAction(append, 'first', run, ([key = '', value = '']) =>
-    handledBy(async () => (await import('./value-run.js')).handleWrite, {
-      kind: 'append',
-      key,
-      value,
-    }),
-  );
+  handle(append, run, async () => (await handlers()).append);
 
   const merge = addWriteCommand(program, 'merge')
     .summary('write a value, or merge it with the current one')
@@ -98,16 +92,7 @@ Examples:
       --with first-free-slot@1
   barista merge order/7 'two espressos' --with if-there@1 --reads table/4`,
     );
-  onAction(merge, 'first', run, ([key = '', value = ''], options) =>
-    handledBy(async () => (await import('./value-run.js')).handleWrite, {
-      kind: 'merge',
-      key,
-      value,
-      procedure: String(options['with']),
-      expects: expectationOf(options),
-      reads: options['reads'] as readonly string[],
-    }),
-  );
+  handle(merge, run, async () => (await handlers()).merge);
 
   const addToSet = addWriteCommand(program, 'add-to-set')
     .summary('add a member to a set')
@@ -119,9 +104,7 @@ Examples:
     .argument('<MEMBER>', 'the member to add')
     .addHelpText('after', WRITES_HELP + ORDER_HELP + SILENT_HELP)
     .addHelpText('after', '\nExample:\n  barista add-to-set waiting table-4');
-  onAction(addToSet, 'first', run, ([key = '', member = '']) =>
-    handledBy(async () => (await import('./value-run.js')).handleWrite, { kind: 'add-to-set', key, member }),
-  );
+  handle(addToSet, run, async () => (await handlers()).addToSet);
 
   const removeFromSet = addWriteCommand(program, 'remove-from-set')
     .summary('remove a member from a set')
@@ -130,9 +113,7 @@ Examples:
     .argument('<MEMBER>', 'the member to remove')
     .addHelpText('after', WRITES_HELP + ORDER_HELP + SILENT_HELP)
     .addHelpText('after', '\nExample:\n  barista remove-from-set waiting table-4');
-  onAction(removeFromSet, 'first', run, ([key = '', member = '']) =>
-    handledBy(async () => (await import('./value-run.js')).handleWrite, { kind: 'remove-from-set', key, member }),
-  );
+  handle(removeFromSet, run, async () => (await handlers()).removeFromSet);
 }
 
 function addBatch(program: Command, run: Run): void {
@@ -155,9 +136,7 @@ Examples:
       --at 127.0.0.1:7070
   barista batch --replicated 2 < order.txt`,
     );
-  onAction<readonly [readonly string[]]>(batch, 'first', run, ([operations]) =>
-    handledBy(async () => (await import('./value-run.js')).handleBatch, { kind: 'batch', operations }),
-  );
+  handle(batch, run, async () => (await handlers()).batch);
 }
 
 export function addDataCommands(program: Command, run: Run): void {
@@ -179,15 +158,7 @@ Examples:
   barista put photo - --at 127.0.0.1:7070 < photo.jpg
   barista put --at 127.0.0.1:7070 -- -key -value`,
     );
-  onAction(put, 'first', run, ([key = '', value = ''], options) =>
-    handledBy(async () => (await import('./value-run.js')).handleWrite, {
-      kind: 'put',
-      key,
-      value,
-      ifAbsent: options['ifAbsent'] === true,
-      ttlMs: typeof options['ttl'] === 'number' ? options['ttl'] : null,
-    }),
-  );
+  handle(put, run, async () => (await handlers()).put);
 
   const get = addCommand(program, 'get', 'first')
     .summary('read a value')
@@ -232,9 +203,7 @@ Examples:
     .argument('<KEY>', 'the key to delete')
     .addHelpText('after', WRITES_HELP + SILENT_HELP)
     .addHelpText('after', '\nExample:\n  barista delete table-4 --at 127.0.0.1:7070');
-  onAction(remove, 'first', run, ([key = '']) =>
-    handledBy(async () => (await import('./value-run.js')).handleWrite, { kind: 'delete', key }),
-  );
+  handle(remove, run, async () => (await handlers()).remove);
   addBatch(program, run);
   addWatch(program, run);
 }

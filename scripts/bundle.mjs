@@ -1,22 +1,18 @@
 #!/usr/bin/env node
 // Bundles the command line and the library into a few files in dist/src/bin, which halves the startup time of replicas
 // and programs. Does nothing if the bundles are newer than their inputs.
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative, sep } from 'node:path';
-import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 
 /** Packages that the command line needs at each start. */
 const EACH_COMMAND_LOADS = ['commander', 'fastest-levenshtein'];
-const AT_END = "process.on('exit', save)";
 const root = fileURLToPath(new URL('..', import.meta.url));
 // At the same depth as the library's own files, because they resolve paths from it, such as
 // `../../../package.json`.
 const outdir = join(root, 'dist/src/bin');
-const made = changedAt(join(outdir, 'main-code.cache'));
+const made = changedAt(join(outdir, 'main.cjs'));
 const SCRIPTS = ['', '-browser', '-console', '-playground'].map((name) => `scripts/bundle${name}.mjs`);
 const isDue = ['src', 'master', 'examples/bayou', 'docs/start/bayou.md', 'package-lock.json', ...SCRIPTS].some(
   (path) => lastChange(join(root, path)) > made,
@@ -66,7 +62,7 @@ if (isDue) {
     entryPoints: ['src/cli/lab/sim-worker.ts', 'src/server/check-table.ts', 'src/group/sqlite/process/sql-process.ts'],
     entryNames: '[name]',
   });
-  // Programs that run from a code cache: the whole command line, and a master's in-memory replica with only the
+  // Programs that run with the compile cache: the whole command line, and a master's in-memory replica with only the
   // built-in merge procedures. Many of the latter start concurrently, so it omits disk storage and everything that
   // depends on it.
   const cached = {
@@ -75,6 +71,7 @@ if (isDue) {
     format: 'cjs',
     outExtension: { '.js': '.cjs' },
     define: { ...options.define, 'import.meta.url': '__fileUrl' },
+    banner: { js: `'use strict'; const __fileUrl = require('node:url').pathToFileURL(__filename).href;` },
     // Shorter code loads faster. Identifiers are kept for stack traces; `keepNames` would instead define a property on
     // each closure at creation.
     minifyWhitespace: true,
@@ -91,7 +88,6 @@ if (isDue) {
     entryPoints: { 'replica-code': 'src/cli/replica.ts' },
     plugins: [...cached.plugins, { name: 'left-out', setup: leaveOut }],
   });
-  for (const name of ['main', 'replica']) wrap(join(outdir, `${name}-code.cjs`));
   const licenses = EACH_COMMAND_LOADS.map((name) => {
     const folder = dirname(createRequire(import.meta.url).resolve(name));
     const file = readdirSync(folder).find((each) => each.startsWith('LICENSE'));
@@ -107,10 +103,6 @@ if (isDue) {
     outExtension: cached.outExtension,
     entryPoints: { main: loader, replica: loader },
   });
-  // The tests may run on another Node.js, which the caches do not fit. The package omits this file.
-  writeFileSync(join(root, 'dist/builder.txt'), process.execPath);
-  // Without the caches everything works, but starts more slowly.
-  await cacheCode().catch((thrown) => console.warn(`no code cache could be made: ${thrown.message}`));
 }
 
 /**
@@ -155,18 +147,6 @@ function leavePackages({ onResolve }) {
   );
 }
 
-/**
- * Wraps a program as a function for src/cli/cached.ts, which also imports modules on its behalf, since cached code
- * cannot.
- */
-function wrap(path) {
-  const code = readFileSync(path, 'latin1').replaceAll(/\bimport\((?!\))/g, '__load(');
-  // The loader reads the file as Latin-1. esbuild escapes other characters in strings, but not in regular expressions.
-  const other = /.{0,40}\P{ASCII}/u.exec(code);
-  if (other !== null) throw new Error(`write this character of ${path} as an escape: ${other[0]}`);
-  writeFileSync(path, `(function (module, require, __load, __filename, __fileUrl) {${code}\n})`, 'latin1');
-}
-
 /** Replaces the lazily imported modules that an in-memory replica of the master never loads with one that throws. */
 function leaveOut({ onResolve, onLoad }) {
   const omitted =
@@ -178,60 +158,6 @@ function leaveOut({ onResolve, onLoad }) {
   onLoad({ filter: /^/, namespace: 'omitted' }, ({ path }) => ({
     contents: `throw new Error('the in-memory replica program omits ${path}');`,
   }));
-}
-
-/** Exercises the programs' common paths, and saves the compiled code. */
-async function cacheCode() {
-  const [a, b] = await Promise.all([listening('a', AT_END), listening('b', '')]);
-  try {
-    await ended(run('main', AT_END, `put key value --at ${a.at}`));
-    await ended(run('main', AT_END, `get key --at ${a.at}`));
-    for (const words of [`put key other --at ${b.at}`, `link b=${b.at} --at ${a.at}`])
-      await ended(run('main', '', words));
-  } finally {
-    // A replica that keeps running would keep the build from exiting.
-    await Promise.all([ended(a.replica), ended(b.replica)]);
-  }
-  await ended(
-    run('main', AT_END, 'master'),
-    'joinServer s\njoinClient c s\nput c key value\nget c key\nstabilize\nprintStore s\n',
-  );
-}
-
-/** Starts a replica as a master does. */
-async function listening(id, saving) {
-  const terms = '--tie-break higher --clock logical --retry-window 1000ms --history pruned --max-drift off';
-  const words = `server --id ${id} --port 0 --cluster built --incarnation 1 ${terms} --anti-entropy 1000ms --lifeline`;
-  const replica = run('replica', saving, words);
-  // A module that NODE_OPTIONS preloads may print too.
-  for await (const line of createInterface(replica.stdout)) {
-    const [, port] = /\{"event":"listening","host":"127\.0\.0\.1","port":(\d+),"pid":/.exec(line) ?? [];
-    if (port !== undefined) return { replica, at: `127.0.0.1:${port}` };
-  }
-  throw new Error(`replica ${id} did not start`);
-}
-
-/** Runs a program that saves its code cache, with all functions compiled so far, including in earlier runs. */
-function run(name, saving, words) {
-  // V8 rejects a cache that was built with flags other than those at startup.
-  const program = `
-    require('node:v8').setFlagsFromString = () => undefined;
-    const { cachePath, serialize } = require(${JSON.stringify(join(outdir, `${name}.cjs`))});
-    const save = () => require('node:fs').writeFileSync(cachePath, serialize());
-    ${saving};`;
-  // The user's own settings must not apply to these servers, and a cache fits only the V8 flags that it was made with.
-  const inherited = Object.entries(process.env).filter(([each]) => !/^(?:BARISTA_|NODE_OPTIONS$)/.test(each));
-  const env = { ...Object.fromEntries(inherited), NODE_DISABLE_COMPILE_CACHE: '1' };
-  const args = ['-e', program, name, ...words.split(' ')];
-  return spawn(process.execPath, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
-}
-
-/** Sends a program its remaining input, after which it exits. */
-async function ended(program, input = '') {
-  program.stdout.resume();
-  program.stdin.end(input);
-  const [status] = await once(program, 'exit');
-  if (status !== 0) throw new Error(`${program.spawnargs.join(' ')} ended with status ${status}`);
 }
 
 /** The latest modification time of a file, or of anything in a directory. */

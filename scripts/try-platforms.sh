@@ -39,8 +39,7 @@ prints() {
 
 on_arm64() {
   install --cpu=arm64 --ignore-scripts
-  # The version that built the package: its V8 would accept the code caches of x64, and crash.
-  unpack_node linux-arm64 "$("$(<"$root/dist/builder.txt")" -p process.versions.node)"
+  unpack_node linux-arm64 "$(node -p process.versions.node)"
   local node=(qemu-aarch64-static -L /usr/aarch64-linux-gnu package/bin/node)
   "${node[@]}" -p 'process.arch + " " + process.version'
   prints replicas.out "${node[@]}" replicas.mjs data

@@ -40,10 +40,9 @@ test('every shipped module is reachable from an entry point', () => {
   const exported = Object.values(manifest.exports).flatMap((entry) => (entry.types ? Object.values(entry) : []));
   const reached = new Set([...exported, manifest.bin.barista].map((file) => join(file)));
   for (const file of reached) {
-    if (file.endsWith('.cache')) continue;
-    // Imports, workers and child processes. The loader of src/cli/cached.ts derives two names from its own.
-    const loaded = ['-code.cjs', '-code.cache'].map((suffix) => file.replace(/\.cjs$/, suffix));
-    for (const next of [...named(file, /["'](\.\.?\/[\w./-]+\.c?js)["']/g), ...loaded])
+    // Imports, workers and child processes. The loader of src/cli/cached.ts derives a name from its own.
+    const loaded = file.replace(/\.cjs$/, '-code.cjs');
+    for (const next of [...named(file, /["'](\.\.?\/[\w./-]+\.c?js)["']/g), loaded])
       if (shipped.includes(next)) reached.add(next);
   }
   const page = ['html', 'js', 'css', 'svg'].map((type) => `dist/src/bin/console.${type}`);

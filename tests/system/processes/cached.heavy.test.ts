@@ -5,13 +5,6 @@ import { fileURLToPath } from 'node:url';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { CLI } from '../../support/barista.js';
-import { BUILDER, WITHOUT_USER_CACHE } from './builder.js';
-
-test.for(['replica', 'main'])('the bundled program %s runs from the code cache that the build made', async (name) => {
-  const path = fileURLToPath(new URL(`../../../dist/src/bin/${name}.cjs`, import.meta.url));
-  const program = `console.log(require(${JSON.stringify(path)}).script.cachedDataRejected); process.exit()`;
-  expect((await execa(BUILDER, ['-e', program], WITHOUT_USER_CACHE)).stdout).toBe('false');
-});
 
 const TERMS = '--tie-break higher --clock logical --retry-window 1000ms --history pruned --max-drift off';
 
@@ -23,18 +16,17 @@ test.for([
     'replica',
     `server --id a --port 0 --cluster c --incarnation 1 ${TERMS} --anti-entropy 1000ms --lifeline`.split(' '),
   ],
-])('%s %j makes its own cache where that of the build does not fit', async ([name, words], { onTestFinished }) => {
+])('%s %j runs from the cache that its first run has made', async ([name, words], { onTestFinished }) => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-cached-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const path = fileURLToPath(new URL(`../../../dist/src/bin/${name}.cjs`, import.meta.url));
   const program = `
-    const { module, script } = require(${JSON.stringify(path)});
-    process.on('exit', () => console.log(script.cachedDataRejected));
-    module.exports.started.then(() => process.exit())`;
-  const options = { cwd: folder, env: { XDG_CACHE_HOME: folder, NODE_DISABLE_COMPILE_CACHE: '' }, lines: true };
-  const run = async () =>
-    (await execa(process.execPath, ['--no-opt', '-e', program, name, ...words], options)).stdout.at(-1);
-  expect([await run(), await run()]).toEqual(['undefined', 'false']);
+    require(${JSON.stringify(path)});
+    require(${JSON.stringify(path.replace(/\.cjs$/, '-code.cjs'))}).started.then(() => process.exit())`;
+  const env = { XDG_CACHE_HOME: folder, NODE_DISABLE_COMPILE_CACHE: undefined, NODE_COMPILE_CACHE: undefined, NODE_DEBUG_NATIVE: 'COMPILE_CACHE' };
+  const isCached = async () =>
+    (await execa(process.execPath, ['-e', program, name, ...words], { cwd: folder, env })).stderr.includes('-code.cjs was accepted');
+  expect([await isCached(), await isCached()]).toEqual([false, true]);
 });
 
 test('the replicas of a script load merge procedures', async ({ onTestFinished }) => {

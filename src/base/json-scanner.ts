@@ -7,7 +7,6 @@
  *
  * These readers of JSON have other needs, and scan for themselves:
  *
- * - `hub/engines/simple-json.ts` validates bytes without decoding them.
  * - `gateways/barista-sql/message-splitter.ts` finds the end of an unvalidated message while its bytes arrive.
  * - `client/session/json-codec.ts` marks long integers before `JSON.parse` has validated the text.
  * - `console/page/json-layout.ts` also lays out values that are not JSON.

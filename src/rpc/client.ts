@@ -139,6 +139,10 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     this.#drop(this.#closedError());
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   /**
    * Reports the replica at the other end. A call that `done` makes uses the same socket, and so reaches that replica.
    * This costs one request per socket; afterwards `done` is called synchronously. Callers are answered in order.

@@ -46,7 +46,7 @@ async function added(admin: GroupAdmin, at: Address, { witness }: Flags): Promis
 }
 
 async function print(request: ClientRequest, work: (admin: GroupAdmin) => Promise<readonly string[]>): Promise<number> {
-  const admin = new GroupAdmin(request);
-  await showLines(await work(admin).finally(() => admin.close()));
+  using admin = new GroupAdmin(request);
+  await showLines(await work(admin));
   return 0;
 }

@@ -55,9 +55,11 @@ async function readList(
   const list = new Map<string, Uint8Array>();
   const doubts = new Map<string, { readonly first: string; count: number }>();
   const note = (doubt: string, line: number, key: string): void => {
-    const noted = doubts.get(doubt) ?? { first: `line ${line}: the key ${quoted(key)} ${doubt}`, count: 0 };
+    const noted = doubts.getOrInsertComputed(doubt, () => ({
+      first: `line ${line}: the key ${quoted(key)} ${doubt}`,
+      count: 0,
+    }));
     noted.count += 1;
-    doubts.set(doubt, noted);
   };
   let bytes = 0;
   for await (const entries of readEntries(readStream(inputPath(path), 'ERR_OPTION'), form)) {

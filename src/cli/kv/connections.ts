@@ -47,12 +47,8 @@ export async function withConnection<T>(
   secure: SecureDialer | undefined,
   work: (replica: ReplicaConnection) => Promise<T>,
 ): Promise<T> {
-  const replica = new ReplicaConnection({ address, secure });
-  try {
-    return await work(replica);
-  } finally {
-    replica.close();
-  }
+  using replica = new ReplicaConnection({ address, secure });
+  return await work(replica);
 }
 
 export async function accepted(

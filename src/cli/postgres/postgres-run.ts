@@ -42,7 +42,7 @@ async function operate(
   work: (operator: PostgresOperator, report: GroupReport) => Promise<readonly string[]>,
 ): Promise<number> {
   const deadline = Date.now() + request.timeoutMs;
-  const admin = new GroupAdmin(request);
+  using admin = new GroupAdmin(request);
   try {
     await admin.untilLeader();
     const report = await admin.report();
@@ -52,7 +52,5 @@ async function operate(
     return 0;
   } catch (thrown) {
     throw thrown instanceof BaristaError && thrown.code === 'ERR_GROUP' ? thrown.advised(SEE_STATUS) : thrown;
-  } finally {
-    admin.close();
   }
 }

@@ -82,14 +82,10 @@ async function leaderOf(
   // A replica's own certificate has all permissions at that replica.
   const tlsAt = (at: string): TlsOptions | null =>
     tls && optionsOfReplica(tls, replicas.find((replica) => replica.at === at)?.id ?? '1');
-  const admin = new GroupAdmin({ at: addresses, timeoutMs: LINK_TIMEOUT_MS, tls: null }, tlsAt);
-  try {
-    const leader = await admin.ensureInitialized();
-    if (postgres) await admin.untilPostgresServes(POSTGRES_MS_MAX);
-    return leader;
-  } finally {
-    admin.close();
-  }
+  using admin = new GroupAdmin({ at: addresses, timeoutMs: LINK_TIMEOUT_MS, tls: null }, tlsAt);
+  const leader = await admin.ensureInitialized();
+  if (postgres) await admin.untilPostgresServes(POSTGRES_MS_MAX);
+  return leader;
 }
 
 function describe(

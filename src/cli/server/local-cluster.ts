@@ -141,19 +141,15 @@ export class LocalCluster implements Sandbox {
   async #applyLinks(id: string, peers: readonly string[]): Promise<void> {
     const address = this.#listening.get(id)?.address;
     if (address === undefined || !this.#running.has(id)) return;
-    const connection = new ReplicaConnection({ address, secure: secureDialer(this.tlsAt(address)) });
-    try {
-      for (const [other, { address }] of this.#listening) {
-        if (other === id || !peers.includes(other)) continue;
-        const peer = other as ReplicaId;
-        await promised<void>((done) =>
-          this.isCut(id, other)
-            ? connection.unlink({ peer }, LINK_TIMEOUT_MS, done)
-            : connection.link({ peer, address, incarnation: null }, LINK_TIMEOUT_MS, done),
-        );
-      }
-    } finally {
-      connection.close();
+    using connection = new ReplicaConnection({ address, secure: secureDialer(this.tlsAt(address)) });
+    for (const [other, { address }] of this.#listening) {
+      if (other === id || !peers.includes(other)) continue;
+      const peer = other as ReplicaId;
+      await promised<void>((done) =>
+        this.isCut(id, other)
+          ? connection.unlink({ peer }, LINK_TIMEOUT_MS, done)
+          : connection.link({ peer, address, incarnation: null }, LINK_TIMEOUT_MS, done),
+      );
     }
   }
 }

@@ -19,17 +19,13 @@ export async function onCopy(
     // After this linearizable read the member has every acknowledged write. The copy then comes from that member.
     await database.query('select 1', [], { timeoutMs, signal });
     await database.backup(path, { timeoutMs: TIMEOUT_MS_MAX, signal });
-    const copy = openSqlite(path, { readOnly: true, enableDoubleQuotedStringLiterals: true });
-    try {
-      await work(async (statement) => {
-        const prepared = copy.prepare(statement);
-        prepared.setReadBigInts(true);
-        prepared.setReturnArrays(true);
-        return { columns: prepared.columns(), rows: prepared.all() as never };
-      });
-    } finally {
-      copy.close();
-    }
+    using copy = openSqlite(path, { readOnly: true, enableDoubleQuotedStringLiterals: true });
+    await work(async (statement) => {
+      const prepared = copy.prepare(statement);
+      prepared.setReadBigInts(true);
+      prepared.setReturnArrays(true);
+      return { columns: prepared.columns(), rows: prepared.all() as never };
+    });
   } finally {
     removeLeftover(folder);
   }

@@ -97,9 +97,8 @@ export class NumberReader {
   }
 
   #keep(field: string, column: string, line: number): string {
-    const known = this.#nonNumeric.get(column) ?? { count: 0, line, text: field };
+    const known = this.#nonNumeric.getOrInsertComputed(column, () => ({ count: 0, line, text: field }));
     known.count += 1;
-    this.#nonNumeric.set(column, known);
     return field;
   }
 }

@@ -302,6 +302,6 @@ function missingArgument(command: string, what: string): BaristaError {
 
 /** Converts an SQL `like` pattern to a regular expression. */
 function likePattern(pattern: string): RegExp {
-  const escaped = pattern.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
+  const escaped = pattern.replace(/[^%_]+/g, (text) => RegExp.escape(text));
   return new RegExp(`^${escaped.replaceAll('%', '.*').replaceAll('_', '.')}$`, 'is');
 }

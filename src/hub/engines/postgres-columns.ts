@@ -3,7 +3,6 @@ import { textOf } from '../../base/byte-codec.js';
 import { kindOf, lagOf, type RowKind } from '../engine.js';
 import type { SitePage } from './commit-queue.js';
 import { isStorableJson } from './json.js';
-import { isSimpleJson } from './simple-json.js';
 
 /** An entry of a B-tree holds about 2,700 bytes, of which the site's name takes up to 256. */
 const KEY_BYTES_MAX = 2_000;
@@ -76,7 +75,6 @@ function kindParameterOf(kind: RowKind, form: Form, isDropped: boolean | undefin
 }
 
 function formOf(value: Uint8Array): Form {
-  if (isSimpleJson(value)) return 'json';
   const text = textOf(value);
   if (text === null || text.includes('\0')) return 'bytes';
   return isStorableJson(text) ? 'json' : 'text';

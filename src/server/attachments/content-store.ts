@@ -303,9 +303,7 @@ export class ContentStore {
   }
 
   #claimsOn(id: string): Set<string> {
-    const claims = this.#claims.get(id) ?? new Set();
-    this.#claims.set(id, claims);
-    return claims;
+    return this.#claims.getOrInsertComputed(id, () => new Set());
   }
 
   #setPresent(id: string, isPresent: boolean): void {

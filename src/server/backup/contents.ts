@@ -150,7 +150,7 @@ export async function checkDatabase(bundle: Bundle, section: Section): Promise<s
   try {
     const path = join(folder, 'data.db');
     await extractSection(bundle, section, path);
-    const db = openSqlite(path);
+    using db = openSqlite(path);
     try {
       // Rows that violate a CHECK constraint are the application's data, not damage.
       db.exec('pragma ignore_check_constraints = on');
@@ -159,8 +159,6 @@ export async function checkDatabase(bundle: Bundle, section: Section): Promise<s
       return result === 'ok' ? null : result.split('\n', 2).join('\n');
     } catch (thrown) {
       return messageOf(thrown);
-    } finally {
-      db.close();
     }
   } finally {
     await rm(folder, { recursive: true, force: true });

@@ -69,11 +69,7 @@ export class Meter implements Metrics {
   }
 
   completed(method: string, outcome: Outcome<unknown>, since: number): void {
-    let stats = this.calls.get(method);
-    if (stats === undefined) {
-      stats = new OperationStats();
-      this.calls.set(method, stats);
-    }
+    const stats = this.calls.getOrInsertComputed(method, () => new OperationStats());
     this.#add(stats, outcome.ok ? (isLacking(outcome.value) ? 'ERR_DEP' : 'ok') : outcome.error.code, since);
   }
 

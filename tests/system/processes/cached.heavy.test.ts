@@ -23,9 +23,16 @@ test.for([
   const program = `
     require(${JSON.stringify(path)});
     require(${JSON.stringify(path.replace(/\.cjs$/, '-code.cjs'))}).started.then(() => process.exit())`;
-  const env = { XDG_CACHE_HOME: folder, NODE_DISABLE_COMPILE_CACHE: undefined, NODE_COMPILE_CACHE: undefined, NODE_DEBUG_NATIVE: 'COMPILE_CACHE' };
+  const env = {
+    XDG_CACHE_HOME: folder,
+    NODE_DISABLE_COMPILE_CACHE: undefined,
+    NODE_COMPILE_CACHE: undefined,
+    NODE_DEBUG_NATIVE: 'COMPILE_CACHE',
+  };
   const isCached = async () =>
-    (await execa(process.execPath, ['-e', program, name, ...words], { cwd: folder, env })).stderr.includes('-code.cjs was accepted');
+    (await execa(process.execPath, ['-e', program, name, ...words], { cwd: folder, env })).stderr.includes(
+      '-code.cjs was accepted',
+    );
   expect([await isCached(), await isCached()]).toEqual([false, true]);
 });
 

@@ -50,8 +50,7 @@ export class WalClaims {
   }
 
   #poll(member: number, kept: Lsn, end: Lsn): void {
-    const claim = this.#claims.get(member) ?? { lsn: kept, until: 0, dueAt: 0 };
-    this.#claims.set(member, claim);
+    const claim = this.#claims.getOrInsertComputed(member, () => ({ lsn: kept, until: 0, dueAt: 0 }));
     if (this.#now() < claim.dueAt) return;
 
     claim.dueAt = Number.POSITIVE_INFINITY;

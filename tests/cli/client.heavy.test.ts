@@ -398,7 +398,7 @@ describe('put, get and delete', () => {
     await barista(['put', 'a', 'x', '--at', at]);
     await barista(['delete', 'b', '--at', at]);
     const { out } = await barista(['log', '--at', at]);
-    const [, first, second] = /^1@s#1 ([0-9a-f-]{36}):1 put a:x\n2@s#1 ([0-9a-f-]{36}):1 delete b\n$/.exec(out) ?? [];
+    const [, first, second] = /^1@s#1 ([\w-]{16}):1 put a:x\n2@s#1 ([\w-]{16}):1 delete b\n$/.exec(out) ?? [];
     expect(first).toBeDefined();
     expect(second).not.toBe(first);
   });

@@ -6,6 +6,9 @@ import { BaristaError } from './errors.js';
  */
 export const EDITION = 8;
 
+/** The first edition that keeps history. */
+export const HISTORY_EDITION = 8;
+
 /** The edition of the oldest release that this one links with. Stored data, such as a bundle, may have any. */
 export const EDITION_MIN = 7;
 export const RELEASE_MIN = '0.8.0';

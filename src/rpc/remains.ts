@@ -18,6 +18,8 @@ export interface RemainsRequest {
   readonly reasonsUpTo?: number | undefined;
   /** True to write those marks again without their reasons. */
   readonly removesReasons?: boolean | undefined;
+  /** True to remove some revisions of the examined keys that are deleted. */
+  readonly removesRevisions?: boolean | undefined;
 }
 
 export interface RemainsReply {
@@ -32,6 +34,8 @@ export interface RemainsReply {
   /** For `reasonsUpTo`: the number of marks with such a reason in the storage, and of those that were written again. */
   readonly reasons?: number | undefined;
   readonly reasonsRemoved?: number | undefined;
+  /** For `removesRevisions`: their number. More may be left unless it is 0. */
+  readonly revisionsRemoved?: number | undefined;
 }
 
 /** The most `keys` in a request, and the most keys of the prefix that it examines. */
@@ -46,6 +50,7 @@ export const remainsRequest: Codec<RemainsRequest> = recordOf<RemainsRequest>('R
   removesContent: required(4, bool),
   reasonsUpTo: optional(5, time),
   removesReasons: optional(6, bool),
+  removesRevisions: optional(7, bool),
 });
 
 export const remainsReply: Codec<RemainsReply> = recordOf<RemainsReply>('RemainsReply', {
@@ -55,6 +60,7 @@ export const remainsReply: Codec<RemainsReply> = recordOf<RemainsReply>('Remains
   tombstones: optional(4, list(key)),
   reasons: optional(5, time),
   reasonsRemoved: optional(6, time),
+  revisionsRemoved: optional(7, time),
 });
 
 /** The handler of a server without a storage to search. */

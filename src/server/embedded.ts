@@ -12,6 +12,7 @@ import { Queries } from '../client/query/queries.js';
 import { checkOptions } from '../client/session/call-options.js';
 import type { CallOptions, SessionOptions } from '../client/session/calls.js';
 import { Deadline } from '../client/session/deadline.js';
+import type { Histories } from '../client/session/kept-history.js';
 import { kindName } from '../client/session/kind-name.js';
 import { SLICE_MS, TIMEOUT_MS, TIMEOUT_MS_MAX } from '../client/session/limits.js';
 import { LocalRoute } from '../client/session/local-route.js';
@@ -36,7 +37,7 @@ import { throttleOf } from './throttle-options.js';
 import type { DeviceServer, HttpServer, ServeDevicesOptions } from './web/api.js';
 
 /** A replica in this process. Until it is closed, it holds its directory and port, and keeps the process alive. */
-export interface EmbeddedReplica extends LocalSessions, Bundles, AsyncDisposable {
+export interface EmbeddedReplica extends LocalSessions, Bundles, Histories, AsyncDisposable {
   /** The replica, as `id#incarnation`. */
   readonly origin: string;
   /** The address that it listens on; null if it does not. */

@@ -178,7 +178,11 @@ export class ReplicaNode {
       running.service.write(request, done);
       machine.wrote();
     };
-    return { replica: { ...running, service: { ...running.service, write }, close }, queries: this.#queries };
+    const undo: RunningReplica['service']['undo'] = (request, done) => {
+      running.service.undo(request, done);
+      machine.wrote();
+    };
+    return { replica: { ...running, service: { ...running.service, write, undo }, close }, queries: this.#queries };
   }
 
   #interceptServe(replica: EmbeddedReplica): void {

@@ -20,7 +20,8 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   'kv/machine': [],
   'kv/driver/loop': [],
   'kv/feed': KV,
-  'kv/driver': [...KV, 'kv/feed', 'kv/driver/loop'],
+  'kv/history': ['attachments', ...KV],
+  'kv/driver': [...KV, 'kv/feed', 'kv/history', 'kv/driver/loop'],
   'device/protocol': ['kv/machine'],
   'device/core': ['device/protocol', 'kv/machine'],
   'device/service': ['device/protocol', ...KV, 'kv/feed'],
@@ -60,7 +61,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
     'group/sqlite',
   ],
   server: [
-    'kv/feed',
+    'kv/history',
     'device/protocol',
     'device/service',
     'kv/feed',

@@ -141,6 +141,19 @@ export class ErasingReplica {
     return losers.length;
   }
 
+  /** Removes the revisions of these deleted keys, including those of the deletes. Returns their number. */
+  async removeRevisions(deleted: ReadonlySet<string>): Promise<number> {
+    const all = [...deleted];
+    const request = { prefix: null, after: null, removesContent: false, removesRevisions: true };
+    let count = 0;
+    for (let at = 0; at < all.length;) {
+      const { revisionsRemoved = 0 } = await this.#remains({ keys: all.slice(at, at + REMAINS_KEYS_MAX), ...request });
+      count += revisionsRemoved;
+      if (revisionsRemoved === 0) at += REMAINS_KEYS_MAX;
+    }
+    return count;
+  }
+
   /** Removes the reasons of the refusals up to an accept time. */
   async removeReasons(reasonsUpTo: number): Promise<Reasons> {
     const request = { keys: [], prefix: null, removesContent: false, reasonsUpTo, removesReasons: true };

@@ -7,6 +7,7 @@ import { checkOptions } from './call-options.js';
 import type { Conflicts, ConflictsOptions, RetryAt, SessionOptions, Watch, WatchOptions } from './calls.js';
 import { checkedCodec, utf8 } from './codecs.js';
 import { checkedMs } from './deadline.js';
+import { checkedUser } from './kept-history.js';
 import { TIMEOUT_MS, WAIT_MS } from './limits.js';
 import { CONFLICTS_OPTIONS, SESSION_OPTIONS, WATCH_OPTIONS } from './option-names.js';
 import { PatchQueue } from './patch-queue.js';
@@ -31,7 +32,12 @@ export function openSession<V>(route: Route, options: SessionOptions<V>): Sessio
     onMissing: checkedOnMissing(options.onMissing ?? 'wait'),
     waitMs: checkedMs('waitMs', options.waitMs ?? Math.min(WAIT_MS, timeoutMs)),
     retryAt: checkedRetryAt(options.retryAt ?? 'any-replica'),
+    ...(options.user !== undefined && { user: checkedUser(options.user) }),
   };
+  if (options.user !== undefined && route.queries === undefined) {
+    const advice = "Connect with that user's token or certificate.";
+    throw new BaristaError('ERR_OPTION', 'only the session of an embedded replica takes the option user', { advice });
+  }
   const requests = new SessionRequests(route, openNeeds(route.cluster, options), defaults);
   return new ReplicaSession(requests, { codec, hidden: '', onInvalid: 'fail', patches: new PatchQueue() });
 }

@@ -2,6 +2,7 @@ import type { OptionNames } from './call-options.js';
 import type {
   CallOptions,
   ConflictsOptions,
+  GetOptions,
   HistoryOptions,
   MergeOptions,
   PutOptions,
@@ -18,12 +19,14 @@ export const SESSION_OPTIONS: OptionNames<SessionOptions> = {
   token: true,
   codec: true,
   retryAt: true,
+  user: true,
   timeoutMs: true,
   onMissing: true,
   waitMs: true,
 };
 
 export const CALL_OPTIONS: OptionNames<CallOptions> = { timeoutMs: true, signal: true, onMissing: true, waitMs: true };
+export const GET_OPTIONS: OptionNames<GetOptions> = { asOf: true, ...CALL_OPTIONS };
 export const PUT_OPTIONS: OptionNames<PutOptions> = { ttlMs: true, ...CALL_OPTIONS };
 export const MERGE_OPTIONS: OptionNames<MergeOptions<unknown>> = {
   create: true,

@@ -11,6 +11,7 @@ import type {
   Conflicts,
   ConflictsOptions,
   Dismissed,
+  GetOptions,
   History,
   HistoryOptions,
   MergeOptions,
@@ -82,7 +83,7 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
     this.#writer = writer;
   }
 
-  async get(key: string, options?: CallOptions): Promise<V | undefined> {
+  async get(key: string, options?: GetOptions): Promise<V | undefined> {
     const read = await this.session.get(fullKey(this.prefix, key), options);
     return read.kind === 'absent' ? undefined : served(read).value;
   }
@@ -194,7 +195,7 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
 export class SessionCounters extends SessionCollection<number, CounterParts, number> implements Counters {
   protected override readonly absent = 0;
 
-  override async get(key: string, options?: CallOptions): Promise<number> {
+  override async get(key: string, options?: GetOptions): Promise<number> {
     return (await super.get(key, options)) ?? 0;
   }
 
@@ -206,7 +207,7 @@ export class SessionCounters extends SessionCollection<number, CounterParts, num
 export class SessionSets extends SessionCollection<readonly string[], SetParts, readonly string[]> implements Sets {
   protected override readonly absent = [];
 
-  override async get(key: string, options?: CallOptions): Promise<readonly string[]> {
+  override async get(key: string, options?: GetOptions): Promise<readonly string[]> {
     return (await super.get(key, options)) ?? [];
   }
 

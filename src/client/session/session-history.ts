@@ -4,6 +4,7 @@ import type {
   PastWrite as CoreWrite,
   HistoryReply,
   HistoryRequest,
+  KeptWrite,
   NoEffect,
 } from '../../kv/core/messages/history.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
@@ -63,10 +64,20 @@ export function writesReadIn({ base, writes }: Page): readonly Stamp[] {
 }
 
 function writeOf<V>(codec: ValueCodec<V>, key: string, write: CoreWrite<KvOperation>): PastWrite<V> {
-  const { stamp, client, operation, fate, stage, resubmitted, replaced, date } = write;
+  const { stamp, client, operation, fate, stage, resubmitted, replaced, date, kept } = write;
   const decoded = dismissalOf(operation) ?? decodeOperation(codec, key, operation);
   const past = { stamp, client, operation: decoded, fate, stage, resubmitted, ...(date === undefined ? {} : { date }) };
+  if (kept !== undefined) return { ...past, ...keptOf(codec, key, kept) };
   return replaced === true ? { ...past, replaced } : past;
+}
+
+function keptOf<V>(codec: ValueCodec<V>, key: string, { user, madeMs, acceptedMs, result }: KeptWrite<KvOperation>) {
+  return {
+    ...(user !== undefined && { user }),
+    madeAt: new Date(madeMs),
+    acceptedAt: new Date(acceptedMs),
+    ...(result !== undefined && { value: 'value' in result ? decodeValue(codec, key, result.value) : undefined }),
+  };
 }
 
 function dismissalOf(operation: KvOperation): Dismissal | null {

@@ -10,7 +10,9 @@ import type { Ask, AskOptions, Pin, Route } from './route.js';
 
 const ON_MISSING: readonly OnMissing[] = ['wait', 'try-another', 'report'];
 
-type Defaults = Required<Pick<SessionOptions, 'timeoutMs' | 'onMissing' | 'waitMs' | 'retryAt'>>;
+type Defaults = Required<Pick<SessionOptions, 'timeoutMs' | 'onMissing' | 'waitMs' | 'retryAt'>> & {
+  readonly user?: string;
+};
 
 /** Sends a session's requests over a route, and handles a replica that lacks writes which the session needs. */
 export class SessionRequests {

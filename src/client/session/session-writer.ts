@@ -28,6 +28,14 @@ const UNKNOWN = { kind: 'unknown' } as const;
 type Parts = readonly CorePart<KvOperation>[];
 type Identity = Pick<Submission<KvOperation>, 'client' | 'clientTime'>;
 
+/** Names an internal option of a write: its user, for a session in the replica's process that serves many. */
+const USER: unique symbol = Symbol('user');
+
+/** The options of a write of this user. */
+export function byUser(user: string): CallOptions & { readonly [USER]: string } {
+  return { [USER]: user };
+}
+
 /** Submits a session's encoded writes and batches, and records them in its needs. */
 export class SessionWriter {
   readonly #requests: SessionRequests;
@@ -134,7 +142,9 @@ export class SessionWriter {
   /** Submits a request at once, without waiting for patches. `given` are its parts as the program has made them. */
   async submit(what: string, request: Submission<KvOperation>, options: CallOptions, given: Parts = []) {
     const record = trackWrite(this.#needs, request);
-    const write: Ask<WriteReply> = (connection, timeoutMs, done) => connection.write(request, timeoutMs, done);
+    const user = (options as Partial<ReturnType<typeof byUser>>)[USER] ?? this.#requests.defaults.user;
+    const named = user === undefined ? request : { user, ...request };
+    const write: Ask<WriteReply> = (connection, timeoutMs, done) => connection.write(named, timeoutMs, done);
     // Another replica could fail a check of a batch that the first has accepted, and report that nothing was written.
     const reply = await (this.#requests.defaults.retryAt === 'first-replica' || checksOf(request).length > 0
       ? this.#serveAtFirstReplica(what, options, write)

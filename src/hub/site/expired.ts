@@ -1,3 +1,4 @@
+import { REVISION_KEYS } from '../../base/history-keys.js';
 import { startOf } from '../../kv/core/keys/key-history.js';
 import { stampsOf } from '../../kv/core/keys/summary.js';
 import { EXPIRED_KEPT_MS } from '../limits.js';
@@ -10,6 +11,7 @@ import type { State } from './state-codec.js';
  * until the hub has answered.
  */
 export function keepsExpired(base: State, store: LocalStore, view: HubView | null): boolean {
+  if (base.key.startsWith(REVISION_KEYS)) return false;
   const { core } = store;
   const { claimed } = core.reader;
   const expiresAt = core.exchange.utcOf(startOf(base, core.rules).expires ?? 0);

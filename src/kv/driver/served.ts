@@ -25,9 +25,9 @@ export function served(
       if (impostor === null) driver.news(news, done);
       else done(fail(impostor));
     },
-    write: (request, done) => {
+    write: (request, done, principal) => {
       const refusal = stalls.refusal();
-      if (refusal === null) driver.write(request, done);
+      if (refusal === null) driver.write(request, done, principal);
       else done(fail(refusal));
     },
     ...linkCalls(driver, keeper),

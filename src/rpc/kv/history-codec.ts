@@ -2,6 +2,7 @@ import type {
   Fate,
   HistoryReply,
   HistoryRequest,
+  KeptWrite,
   NoEffect,
   PastBase,
   PastWrite,
@@ -27,6 +28,7 @@ import {
   elementsMax,
   key,
   type Missing,
+  member,
   missingReply,
   procedureName,
   time,
@@ -101,6 +103,13 @@ const stage: Codec<Stage> = enumeration<Stage>('Stage', {
   stable: ['STABLE', 3],
 });
 
+const keptWrite: Codec<KeptWrite<KvOperation>> = recordOf<KeptWrite<KvOperation>>('KeptWrite', {
+  user: optional(1, member),
+  madeMs: required(2, time),
+  acceptedMs: required(3, time),
+  result: optional(4, operation),
+});
+
 const pastWrite: Codec<PastWrite<KvOperation>> = structOf<PastWrite<KvOperation>>('PastWrite')
   .required(1, 'stamp', acceptStamp)
   .required(2, 'client', clientId)
@@ -110,10 +119,13 @@ const pastWrite: Codec<PastWrite<KvOperation>> = structOf<PastWrite<KvOperation>
   .optional(6, 'resubmitted', bool, (write) => (write.resubmitted ? true : null))
   .optional(7, 'replaced', bool)
   .optional(8, 'late', bool)
-  .buildWith({ date: optional(9, time) }, (stamp, client, operation, fate, stage, resubmitted, replaced, late) => {
-    const write = { stamp, client, operation, fate, stage, resubmitted: resubmitted === true };
-    return { ...write, ...(replaced === true ? { replaced } : {}), ...(late === true ? { late } : {}) };
-  });
+  .buildWith(
+    { date: optional(9, time), kept: optional(10, keptWrite) },
+    (stamp, client, operation, fate, stage, resubmitted, replaced, late) => {
+      const write = { stamp, client, operation, fate, stage, resubmitted: resubmitted === true };
+      return { ...write, ...(replaced === true ? { replaced } : {}), ...(late === true ? { late } : {}) };
+    },
+  );
 
 const pastBase: Codec<PastBase<KvOperation>> = recordOf<PastBase<KvOperation>>('PastBase', {
   stamp: required(1, acceptStamp),

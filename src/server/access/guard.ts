@@ -28,6 +28,8 @@ const WAITING: ReadonlySet<CallName> = new Set([
   'readMany',
   'scan',
   'history',
+  'readAsOf',
+  'undo',
   'readAttachment',
   'store',
   'log',

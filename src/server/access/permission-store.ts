@@ -1,5 +1,5 @@
 import { createHash, timingSafeEqual, type X509Certificate } from 'node:crypto';
-import { baseIdOf, compareKeys, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { baseIdOf, compareKeys, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import type { Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
@@ -22,6 +22,7 @@ import {
   RESERVED,
   recordIn,
 } from './record.js';
+import { isForgedRevision, mayWrite } from './revisions.js';
 
 /** How long new CA certificates may go unnoticed. */
 const REFRESH_MS = 60_000;
@@ -190,7 +191,7 @@ export class PermissionStore implements Trust<KvOperation> {
       return stored.isTrusted ? null : UNTRUSTED_SIGNER;
     }
     const prefixes = this.#prefixesOf(this.self);
-    if (covers(prefixes, key)) return null;
+    if (covers(prefixes, '') || mayWrite(key, prefixes, () => true)) return null;
     return `replica ${printable(this.self)} may not write this key: its permissions are ${describePrefixes(prefixes)}`;
   }
 
@@ -204,17 +205,20 @@ export class PermissionStore implements Trust<KvOperation> {
   }
 
   #restrictionsFor(name: string, prefixes: readonly string[]): ReplicaRestrictions {
+    const isTrustedFor = (origin: Origin): boolean => {
+      const other = baseIdOf(replicaIdOf(origin));
+      return other === name || isWider(prefixes, this.#prefixesOf(other));
+    };
     return {
       isRevoked: prefixes.length === 0,
       // Permission records carry their own signature, so any replica may deliver them.
-      mayWrite: (key) => isReserved(key) || covers(prefixes, key),
+      mayWrite: (key) => isReserved(key) || mayWrite(key, prefixes, isTrustedFor),
       // Untrusted restrictions apply too, so a restricted replica could otherwise change its own, or those of others.
-      isForged: (key, operation) =>
-        key.startsWith(`${RESERVED}replica/`) && this.#stored(key, operation as KvOperation)?.isTrusted !== true,
-      isTrustedFor: (origin) => {
-        const other = baseIdOf(replicaIdOf(origin));
-        return other === name || isWider(prefixes, this.#prefixesOf(other));
-      },
+      isForged: (key, operation, acceptTime) =>
+        key.startsWith(`${RESERVED}replica/`)
+          ? this.#stored(key, operation as KvOperation)?.isTrusted !== true
+          : isForgedRevision(key, operation as KvOperation, acceptTime),
+      isTrustedFor,
     };
   }
 

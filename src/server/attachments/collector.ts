@@ -23,7 +23,7 @@ interface CollectorParts {
   readonly signal: AbortSignal;
 }
 
-/** Removes content that no value, log entry or conflict has referred to for the grace period. */
+/** Removes content that no value, log entry, revision or conflict has referred to for the grace period. */
 export class Collector {
   readonly #parts: CollectorParts;
   /** The time at which each claim was first found unreferenced; null until the file is read. */

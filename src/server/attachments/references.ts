@@ -2,6 +2,7 @@ import { referenceIn } from '../../attachments/reference.js';
 import { ARCHIVE_KEYS } from '../../base/limits.js';
 import type { AttachmentName } from '../../kv/core/messages/attachment.js';
 import type { ReplicaStorage } from '../../kv/core/ports/storage.js';
+import { headOf } from '../../kv/history/revision.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { SLICE_MS } from './limits.js';
 
@@ -19,6 +20,14 @@ export function nameIn({
     ? null
     : { key, hash: reference.hash, size: reference.size };
 }
+
+/** The attachments that a write refers to if it stores a revision. They belong to the key of that revision's write. */
+export function namesInRevision({ key, operation }: Parameters<typeof nameIn>[0]): readonly AttachmentName[] {
+  const head = key.charCodeAt(0) === 0 && 'value' in operation ? headOf(key, operation.value) : null;
+  return head === null ? NO_NAMES : head.contents.map((content) => ({ key: head.key, ...content }));
+}
+
+const NO_NAMES: readonly AttachmentName[] = [];
 
 /** The keys of a replica, without its archive. */
 export type Keys = Pick<ReplicaStorage<KvOperation>, 'walk'>;
@@ -46,6 +55,7 @@ export function findReferences(
     const writes = base === null ? history : [base, ...history];
     const first = writes.findLastIndex(({ operation }) => kvMachine.isBlind(operation));
     for (const [i, { operation }] of writes.entries()) {
+      for (const name of namesInRevision({ key, operation })) found.push({ name, isCurrent: false });
       const name = nameIn({ key, operation });
       if (name === null) continue;
       found.push({ name, isCurrent: i >= first });

@@ -23,7 +23,7 @@ import {
   MISSING_PAGE,
   UNSENT_MS,
 } from './limits.js';
-import { findReferences, type Keys, nameIn } from './references.js';
+import { findReferences, type Keys, nameIn, namesInRevision } from './references.js';
 import { type ReachablePeer, Replicator, type ReplicatorParts, untilPaid } from './replicator.js';
 import { UnsentContent } from './unsent-content.js';
 
@@ -98,10 +98,11 @@ export class AttachmentService {
       this.#replicator.stored(name);
     };
     storage.onStored = (write) => {
-      const name = nameIn(write);
-      if (name === null) return;
-      this.#collector.touch(name);
-      this.#replicator.want(name);
+      const own = nameIn(write);
+      for (const name of own === null ? namesInRevision(write) : [own]) {
+        this.#collector.touch(name);
+        this.#replicator.want(name);
+      }
     };
     this.#isSearched = storage.keyCount === 0 && storage.size === 0;
     // The first search only resumes replication. A client may be about to refer to content that it has uploaded.

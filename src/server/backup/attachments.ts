@@ -10,7 +10,7 @@ import type { SectionChunk } from '../../kv/core/messages/bundle.js';
 import type { Write } from '../../kv/core/model/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { type ContentStore, claimOf } from '../attachments/content-store.js';
-import { nameIn } from '../attachments/references.js';
+import { nameIn, namesInRevision } from '../attachments/references.js';
 import { ATTACHMENTS_SECTION, unusable } from './sections.js';
 
 /* The section that holds the content of attachments. docs/internals/formats/backup.md describes it. */
@@ -44,6 +44,7 @@ export class AttachmentExport {
 
   /** Takes the writes of a key in their order. */
   note(write: Write<KvOperation>): void {
+    for (const past of namesInRevision(write)) this.#names.set(claimOf(past), past);
     const name = nameIn(write);
     if (name !== null) {
       this.#names.set(claimOf(name), name);

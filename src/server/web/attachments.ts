@@ -18,6 +18,7 @@ import type { Attachments } from '../../client/session/attachments.js';
 import { openSession } from '../../client/session/open-session.js';
 import type { Route } from '../../client/session/route.js';
 import { isUnder } from '../../device/protocol/values.js';
+import { byUser } from '../../client/session/session-writer.js';
 import type { AttachmentName, ReadAttachmentReply } from '../../kv/core/messages/attachment.js';
 import type { AttachmentService } from '../attachments/service.js';
 import {
@@ -106,8 +107,8 @@ async function receiveWhole(
   if (validate !== undefined) await promised<void>((done) => validate([{ key, operation }], grant, done));
 
   let isCreated = false;
-  if (hasCondition) isCreated = await writeIf(call, key, operation, tagOfReference);
-  else await all.references.put(key, reference, lasting);
+  if (hasCondition) isCreated = await writeIf(call, { key, operation }, grant.user, tagOfReference);
+  else await all.references.put(key, reference, { ...lasting, ...byUser(grant.user) });
   sendJson(response.setHeader('etag', `"${reference.hash}"`), isCreated ? 201 : 200, reference);
 }
 

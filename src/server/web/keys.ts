@@ -8,6 +8,7 @@ import { binary } from '../../client/session/binary-codec.js';
 import { openSession } from '../../client/session/open-session.js';
 import type { Route } from '../../client/session/route.js';
 import type { Session } from '../../client/session/session.js';
+import { byUser } from '../../client/session/session-writer.js';
 import { isUnder } from '../../device/protocol/values.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
@@ -88,10 +89,11 @@ async function store(
   if (hasCondition) checkPreconditions(call, current && tagOf(current));
 
   const write = async (): Promise<number> => {
-    if (hasCondition) return (await writeIf(call, key, operation, tagOf)) && operation.kind !== 'delete' ? 201 : 204;
+    if (hasCondition)
+      return (await writeIf(call, { key, operation }, grant.user, tagOf)) && operation.kind !== 'delete' ? 201 : 204;
     const written = await (operation.kind === 'merge'
-      ? session.merge(key, operation.value, operation.procedure)
-      : session.write(key, operation));
+      ? session.merge(key, operation.value, operation.procedure, byUser(grant.user))
+      : session.write(key, operation, byUser(grant.user)));
     if (written.kind !== 'accepted') throw behind();
     return 204;
   };

@@ -3,7 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';
 import type { Answering } from '../../kv/core/messages/calls.js';
-import type { WriteReply } from '../../kv/core/messages/messages.js';
+import type { BatchPart, WriteReply } from '../../kv/core/messages/messages.js';
 import { Session } from '../../kv/core/sessions/session.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { HttpError, type WebCall } from './http.js';
@@ -51,14 +51,14 @@ export function checkPreconditions(call: WebCall, tag: string | undefined): void
 /** Writes if the preconditions hold in the step that accepts the write. Resolves to true if the key was absent. */
 export type ConditionalWrite = (
   call: WebCall,
-  key: string,
-  operation: KvOperation,
+  part: BatchPart<KvOperation>,
+  user: string,
   tagOfValue: typeof tagOf,
 ) => Promise<boolean>;
 
 export function conditionalWriter(service: Answering<KvOperation, Uint8Array>): ConditionalWrite {
   const session = new Session<KvOperation>(randomBytes(12).toString('base64url') as ClientId, []);
-  return async (call, key, operation, tagOfValue) => {
+  return async (call, { key, operation }, user, tagOfValue) => {
     let wasAbsent = false;
     let header: string | null = null;
     const precondition = (current: Uint8Array | undefined): boolean => {
@@ -68,7 +68,7 @@ export function conditionalWriter(service: Answering<KvOperation, Uint8Array>): 
     };
 
     // Without guarantees the request has no needs, so the only reply is a stamp.
-    const request = { precondition, ...session.write(key, operation) };
+    const request = { precondition, user, ...session.write(key, operation) };
     await promised<WriteReply>((done) => service.write(request, done)).catch((thrown) => {
       throw header === null ? thrown : preconditionFailed(header);
     });

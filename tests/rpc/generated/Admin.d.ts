@@ -12,6 +12,7 @@ import Int64 = require('node-int64');
 import ttypes = require('./barista_types');
 import NoEffectRule = ttypes.NoEffectRule
 import Stage = ttypes.Stage
+import UndoOutcome = ttypes.UndoOutcome
 import LossRule = ttypes.LossRule
 import Concurrent = ttypes.Concurrent
 import TieBreak = ttypes.TieBreak
@@ -94,11 +95,19 @@ import NoEffect = ttypes.NoEffect
 import UnknownFate = ttypes.UnknownFate
 import Expired = ttypes.Expired
 import Fate = ttypes.Fate
+import KeptWrite = ttypes.KeptWrite
 import PastWrite = ttypes.PastWrite
 import PastBase = ttypes.PastBase
 import Gap = ttypes.Gap
 import HistoryPage = ttypes.HistoryPage
 import HistoryReply = ttypes.HistoryReply
+import GetAsOfRequest = ttypes.GetAsOfRequest
+import UndoRequest = ttypes.UndoRequest
+import UndoneKey = ttypes.UndoneKey
+import UndoReply = ttypes.UndoReply
+import KeepHistoryRequest = ttypes.KeepHistoryRequest
+import KeptHistory = ttypes.KeptHistory
+import KeepHistoryReply = ttypes.KeepHistoryReply
 import ConflictCursor = ttypes.ConflictCursor
 import FromStart = ttypes.FromStart
 import ConflictsFrom = ttypes.ConflictsFrom
@@ -390,6 +399,16 @@ declare class Client {
     remains(request: RemainsRequest, callback?: (error: ttypes.Failure, response: RemainsReply)=>void): void;
 
     /**
+     * Sets or lists the periods for which the cluster keeps history.
+     */
+    keepHistory(request: KeepHistoryRequest): Promise<KeepHistoryReply>;
+
+    /**
+     * Sets or lists the periods for which the cluster keeps history.
+     */
+    keepHistory(request: KeepHistoryRequest, callback?: (error: ttypes.Failure, response: KeepHistoryReply)=>void): void;
+
+    /**
      * Passes a call on to a peer that is connected to this replica. Replicas up to 0.4.0 do not have this call.
      */
     inspect(request: InspectRequest): Promise<InspectReply>;
@@ -441,6 +460,7 @@ declare class Processor {
     process_checkAttachments(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_recordBackup(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_remains(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_keepHistory(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_inspect(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_fleet(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_confirmDrop(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;

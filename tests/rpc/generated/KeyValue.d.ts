@@ -12,6 +12,7 @@ import Int64 = require('node-int64');
 import ttypes = require('./barista_types');
 import NoEffectRule = ttypes.NoEffectRule
 import Stage = ttypes.Stage
+import UndoOutcome = ttypes.UndoOutcome
 import LossRule = ttypes.LossRule
 import Concurrent = ttypes.Concurrent
 import TieBreak = ttypes.TieBreak
@@ -94,11 +95,19 @@ import NoEffect = ttypes.NoEffect
 import UnknownFate = ttypes.UnknownFate
 import Expired = ttypes.Expired
 import Fate = ttypes.Fate
+import KeptWrite = ttypes.KeptWrite
 import PastWrite = ttypes.PastWrite
 import PastBase = ttypes.PastBase
 import Gap = ttypes.Gap
 import HistoryPage = ttypes.HistoryPage
 import HistoryReply = ttypes.HistoryReply
+import GetAsOfRequest = ttypes.GetAsOfRequest
+import UndoRequest = ttypes.UndoRequest
+import UndoneKey = ttypes.UndoneKey
+import UndoReply = ttypes.UndoReply
+import KeepHistoryRequest = ttypes.KeepHistoryRequest
+import KeptHistory = ttypes.KeptHistory
+import KeepHistoryReply = ttypes.KeepHistoryReply
 import ConflictCursor = ttypes.ConflictCursor
 import FromStart = ttypes.FromStart
 import ConflictsFrom = ttypes.ConflictsFrom
@@ -360,6 +369,26 @@ declare class Client {
     history(request: HistoryRequest, callback?: (error: ttypes.Failure, response: HistoryReply)=>void): void;
 
     /**
+     * ERR_GONE if the kept history does not cover the time.
+     */
+    getAsOf(request: GetAsOfRequest): Promise<GetReply>;
+
+    /**
+     * ERR_GONE if the kept history does not cover the time.
+     */
+    getAsOf(request: GetAsOfRequest, callback?: (error: ttypes.Failure, response: GetReply)=>void): void;
+
+    /**
+     * Undoes the selected writes on the next keys. It is idempotent.
+     */
+    undo(request: UndoRequest): Promise<UndoReply>;
+
+    /**
+     * Undoes the selected writes on the next keys. It is idempotent.
+     */
+    undo(request: UndoRequest, callback?: (error: ttypes.Failure, response: UndoReply)=>void): void;
+
+    /**
      * ERR_BEHIND while the replica installs a snapshot.
      */
     conflicts(request: ConflictsRequest): Promise<ConflictsReply>;
@@ -411,6 +440,8 @@ declare class Processor {
     process_writeState(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_watch(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_history(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_getAsOf(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_undo(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_conflicts(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_authenticate(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_writeAttachment(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;

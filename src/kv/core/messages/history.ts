@@ -34,6 +34,17 @@ export interface PastWrite<Op> extends WriteName {
   readonly replaced?: true;
   /** Set in the answer to `only` if the write is a conflict of the rule `late`, or was restored. It must not be repeated. */
   readonly late?: true;
+  /** Set if the history of the key is kept. */
+  readonly kept?: KeptWrite<Op>;
+}
+
+/** What the kept history adds to a write. The times are Unix milliseconds. */
+export interface KeptWrite<Op> {
+  readonly user?: string | undefined;
+  readonly madeMs: number;
+  readonly acceptedMs: number;
+  /** The state after the write, as a total or a delete; absent if it is unknown. */
+  readonly result?: Op | undefined;
 }
 
 /** The result of the compacted writes on a key, under the name of the last one that contributed to the value. */

@@ -37,6 +37,11 @@ export class Restrictions<Op, Value> {
     return this.#parts.restricted.restrictionsOf(peer);
   }
 
+  /** True unless this replica's own restrictions forbid the key. */
+  mayWrite(key: string): boolean {
+    return this.#parts.restricted.own?.mayWrite(key) !== false;
+  }
+
   /** Trusts a restricted peer fully until one pull from it is complete, so that its stranded writes arrive. */
   acceptFrom(peer: ReplicaId, now: number): void {
     const { restricted, observe, forget } = this.#parts;

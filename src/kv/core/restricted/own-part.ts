@@ -33,7 +33,7 @@ export function ownPartOf<Op, Value>(
   const withheld: AcceptStamp[] = [];
   for (const entry of page.entries) {
     const own = stampsWithin(entry, log.rules).filter(isNew);
-    if (own.length === 0 || restrictions.isForged?.(entry.key, entry.operation) === true) continue;
+    if (own.length === 0 || restrictions.isForged?.(entry.key, entry.operation, entry.acceptTime) === true) continue;
     const part = restrictions.mayWrite(entry.key) ? baseWith(entry, isTaken, log.rules) : null;
     if (part === null) withheld.push(...own);
     else entries.push(part);

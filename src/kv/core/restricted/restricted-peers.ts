@@ -70,6 +70,11 @@ export class RestrictedPeers<Op> {
     return this.#parts.trust?.restrictionsOf(peer) != null;
   }
 
+  /** The restrictions of this replica; null if it has none. */
+  get own(): ReplicaRestrictions | null {
+    return this.#parts.trust?.own() ?? null;
+  }
+
   /** True if peers believe what this replica says about the origin. */
   speaksFor(origin: Origin): boolean {
     return this.#parts.trust?.own()?.isTrustedFor(origin) !== false;

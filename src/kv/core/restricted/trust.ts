@@ -17,7 +17,7 @@ export interface ReplicaRestrictions {
   readonly isRevoked: boolean;
   mayWrite(key: string): boolean;
   /** True for a write that must be rejected from this replica, even on a permitted key. */
-  isForged?(key: string, operation: unknown): boolean;
+  isForged?(key: string, operation: unknown, acceptTime: number): boolean;
   /** True if the replica is trusted for `origin`: itself, or a downstream replica. */
   isTrustedFor(origin: Origin): boolean;
 }
@@ -64,8 +64,8 @@ export interface Admitted<Op> {
 
 export function admitted<Op>(batch: PullBatch<Op>, restrictions: ReplicaRestrictions): Admitted<Op> {
   const { formerStamps, report, writes, more } = batch;
-  const isTrusted = ({ origin, key, operation }: Write<Op>): boolean =>
-    restrictions.isTrustedFor(origin) && restrictions.isForged?.(key, operation) !== true;
+  const isTrusted = ({ origin, acceptTime, key, operation }: Write<Op>): boolean =>
+    restrictions.isTrustedFor(origin) && restrictions.isForged?.(key, operation, acceptTime) !== true;
   // The permitted parts of a batch are taken. A base could not say that it lacks one of an origin's operations.
   const isWithheld = (write: Write<Op>): boolean => isTrusted(write) && !restrictions.mayWrite(write.key);
   const isTaken = (write: Write<Op>): boolean => isTrusted(write) && !isWithheld(write);

@@ -1,3 +1,4 @@
+import { REVISION_KEYS } from '../../../base/history-keys.js';
 import type { Origin } from '../../../base/ids.js';
 import { nameOf } from '../keys/outcomes.js';
 import type { WriteLog } from '../log/write-log.js';
@@ -69,7 +70,7 @@ export class Undeliverable<Op, Value> {
   #dropped(writes: readonly Write<Op>[]): void {
     const { log, members, resetPulls, trust } = this.#parts;
     const rest = { rule: 'inapplicable', winner: null, concurrent: 'unknown' } as const;
-    for (const write of writes)
+    for (const write of writes.filter(({ key }) => !key.startsWith(REVISION_KEYS)))
       log.ledger.add({ key: write.key, lost: nameOf(write), operation: write.operation, ...rest });
     // A transfer in progress may have delivered writes that a dropped one pruned on arrival, and would claim them at its end.
     resetPulls();

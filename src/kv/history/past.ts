@@ -1,0 +1,120 @@
+import { BaristaError } from '../../base/errors.js';
+import { quoted } from '../../base/printable.js';
+import type { Fate, HistoryReply, HistoryRequest, PastWrite, Stage, WriteName } from '../core/messages/history.js';
+import type { ReadReply } from '../core/messages/messages.js';
+import { type AcceptStamp, dateOf, hasSameStamp, stampOf } from '../core/model/write.js';
+import { type KvOperation, kvMachine } from '../machine/kv.js';
+import { PAGE_BYTES_MAX, PAGE_WRITES_MAX } from './limits.js';
+import { applyStep, foldSteps, type KvFolding, type Step, stateAt, stepsOf, valueIn } from './replay.js';
+import type { StoredHistory } from './stored.js';
+
+type Page = Pick<Extract<HistoryReply<KvOperation>, { kind: 'history' }>, 'base' | 'writes' | 'more'>;
+
+/** The value that results from the writes that replicas had accepted by a Unix time. Throws if that is unknown. */
+export function readAsOf(stored: StoredHistory, key: string, asOfMs: number): ReadReply<Uint8Array> {
+  const steps = stepsOf(stored, key, stored.revisionsOf(key).revisions);
+  const end = steps.findLastIndex(({ atMs }) => atMs <= asOfMs) + 1;
+  const last = steps[end - 1];
+  if (last?.isCertain !== true) {
+    const advice = 'Choose another time. `barista history` lists the known values.';
+    const message = `the value of ${quoted(key)} at that time is unknown, because some writes have no revision`;
+    throw new BaristaError('ERR_GONE', message, { advice });
+  }
+  const value = valueIn(stateAt(foldSteps(stored, steps.slice(0, end)), key, stored.dateAt(asOfMs)));
+  return value === undefined ? { kind: 'absent' } : { kind: 'found', value, stamp: stampOf(last.write) };
+}
+
+/** A page of the writes that were accepted from the Unix time `fromMs` on; null if the key has no such revision. */
+export function historyPage(
+  stored: StoredHistory,
+  { key, after, writesMax }: HistoryRequest,
+  fromMs: number,
+  stageOf: (stamp: AcceptStamp) => Stage,
+): Page | null {
+  const { revisions } = stored.revisionsOf(key);
+  if (!revisions.some(({ acceptedMs }) => acceptedMs >= fromMs)) return null;
+  const steps = stepsOf(stored, key, revisions);
+  const first = steps.findIndex(({ revision, atMs }) => revision !== null && atMs >= fromMs);
+  if (first < 0) return null;
+
+  const fates = new Fates(stored, steps);
+  const folding = foldSteps(stored, steps.slice(0, first));
+  const start = steps[first - 1];
+  const state = after === null && start?.isCertain ? stateAt(folding, key, stored.dateAt(fromMs)) : undefined;
+  const hasBase = start !== undefined && state !== undefined && state.kind !== 'delete' && start.write.acceptTime > 0;
+  const base = hasBase ? { ...nameOf(start), operation: state, fate: fates.ofApplied(first - 1) } : null;
+
+  const writes: PastWrite<KvOperation>[] = [];
+  let bytes = 0;
+  for (const [at, step] of steps.entries().drop(first)) {
+    const { write, revision } = step;
+    // A checkpoint that follows a gap has the stamp of the last write, which may have a step of its own.
+    const isListed = at === 0 || !hasSameStamp(write, (steps[at - 1] as Step).write);
+    if (!isListed || (after !== null && stored.core.rules.order(write, after) <= 0)) {
+      applyStep(folding, step);
+      continue;
+    }
+    if (writes.length >= Math.min(writesMax, PAGE_WRITES_MAX) || bytes >= PAGE_BYTES_MAX)
+      return { base, writes, more: true };
+
+    const fate = fates.apply(folding, at);
+    const operation = kvMachine.outdatedOf(write.operation)?.original ?? write.operation;
+    const result = step.isCertain && folding.lacks === null ? stateAt(folding, key, dateOf(write)) : undefined;
+    const kept = {
+      ...(revision?.user && { user: revision.user }),
+      madeMs: revision?.madeMs ?? step.atMs,
+      acceptedMs: step.atMs,
+      ...(result && { result }),
+    };
+    writes.push({ ...nameOf(step), operation, fate, stage: stageOf(write), resubmitted: false, kept });
+    bytes += kvMachine.sizeOf(operation) + (result === undefined ? 0 : kvMachine.sizeOf(result));
+  }
+  return { base, writes, more: false };
+}
+
+function nameOf({ write }: Step): WriteName {
+  const { client, date, overruled } = write;
+  return { stamp: stampOf(write), client, ...(date !== undefined && !overruled && { date }) };
+}
+
+/** Finds the outcome of steps, which the caller visits in order. */
+class Fates {
+  readonly #steps: readonly Step[];
+  readonly #hasExpired: boolean;
+  /** The position of the next put or delete. */
+  #next = -1;
+
+  constructor(stored: StoredHistory, steps: readonly Step[]) {
+    const { expires } = foldSteps(stored, steps);
+    this.#steps = steps;
+    this.#hasExpired = expires !== null && expires <= stored.today;
+  }
+
+  /** Applies the step at a position, and returns its outcome. */
+  apply(folding: KvFolding, at: number): Fate {
+    const step = this.#steps[at] as Step;
+    const { write, isEffective } = step;
+    const isMet = isEffective && folding.isMet(write.operation, dateOf(write));
+    const isApplied = applyStep(folding, step);
+    if (folding.lacks !== null) return { kind: 'unknown', lacks: folding.lacks };
+    if (isApplied) return this.ofApplied(at);
+
+    // A device's write has lost to an earlier write that was made later.
+    const previous = this.#steps.findLast((it, position) => position < at && it.isEffective && it.write.acceptTime > 0);
+    const by = previous === undefined ? null : nameOf(previous);
+    if (!isEffective && by !== null) return { kind: 'overwritten', by };
+    return { kind: 'no-effect', rule: isMet ? 'met' : 'inapplicable', by };
+  }
+
+  ofApplied(at: number): Fate {
+    const overwrites = ({ isEffective, write }: Step): boolean => isEffective && kvMachine.isBlind(write.operation);
+    const steps = this.#steps;
+    if (this.#next <= at) {
+      this.#next = at + 1;
+      while (this.#next < steps.length && !overwrites(steps[this.#next] as Step)) this.#next += 1;
+    }
+    const next = steps[this.#next];
+    if (next !== undefined) return { kind: 'overwritten', by: nameOf(next) };
+    return { kind: this.#hasExpired ? 'expired' : 'stands' };
+  }
+}

@@ -240,7 +240,7 @@ export const CATALOGUE = {
   ERR_GONE: {
     when:
       'The write to restore or dismiss is in neither the log nor the conflict list: it was not made on that ' +
-      'key, the same client overwrote it, or it was compacted.',
+      'key, the same client overwrote it, or it was compacted. Or the kept history does not cover a time.',
     advice: 'To restore it, put the value again. A conflict that is no longer listed does not need to be dismissed.',
   },
   ERR_NOT_LOADED: {

@@ -84,7 +84,7 @@ const SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'merge',
     'attachment',
   ],
-  'Resolve conflicts:': ['conflicts', 'history', 'dismiss'],
+  'Resolve conflicts:': ['conflicts', 'history', 'dismiss', 'undo'],
   'Use a Raft group (strongly consistent):': ['group', 'group-keys', 'tree', 'sql', 'postgres'],
   'Back up and transfer data:': ['backup', 'restore', 'dump', 'load', 'export', 'import'],
   'Maintain a cluster:': [

@@ -160,6 +160,12 @@ export interface HistoryRow extends Authored {
   readonly fate: string;
   readonly stands: boolean;
   readonly stage: string;
+  /** Set if the key's history is kept. `result` is the value after the write. */
+  readonly kept?: {
+    readonly user: string | null;
+    readonly made: number;
+    readonly result: ValueView | 'absent' | 'unknown';
+  };
 }
 
 /** The replicas that have the same value, or the same failure. */
@@ -314,6 +320,8 @@ export interface Calls {
   download: [{ at: string; key: string }, string];
   key: [{ at: string; key: string }, { stored: Stored | null; refusal: string | null; isWriteOnly: boolean }];
   history: [{ at: string; key: string; from: string }, Page<HistoryRow>];
+  /** The value at a Unix time; null if the key was absent. */
+  pastValue: [{ at: string; key: string; asOf: number }, ValueView | null];
   copies: [{ key: string }, readonly Copy[]];
   put: [Put, null];
   increment: [{ at: string; key: string; by: string }, null];

@@ -26,6 +26,7 @@ const FIELDS: { readonly [Name in CallName]: Readonly<Record<keyof RequestOf<Nam
   download: { at: 'string', key: 'string' },
   key: { at: 'string', key: 'string' },
   history: { at: 'string', key: 'string', from: 'string' },
+  pastValue: { at: 'string', key: 'string', asOf: 'count' },
   copies: { key: 'string' },
   put: { at: 'string', key: 'string', text: 'string', isBase64: 'boolean?', ttlMs: 'count?', over: 'string' },
   increment: { at: 'string', key: 'string', by: 'string' },

@@ -3,7 +3,7 @@ import { referenceIn } from '../../attachments/reference.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { promised } from '../../base/outcome.js';
 import { quoted } from '../../base/printable.js';
-import type { Fate, Operation, SetOperation } from '../../client/library.js';
+import type { Fate, Operation, PastWrite, SetOperation } from '../../client/library.js';
 import { type Copy, type HistoryRow, PAGE_ROWS, type Page } from '../../console/calls.js';
 import { isCounter } from '../../console/value-kind.js';
 import type { ReadAttachmentReply } from '../../kv/core/messages/attachment.js';
@@ -19,6 +19,7 @@ import type { Probe } from './probe.js';
 import {
   changed,
   checkUnchanged,
+  readAsOf,
   readHistory,
   readKey,
   refusalToWrite,
@@ -26,9 +27,9 @@ import {
   ttlLeftMs,
   write,
 } from './store-calls.js';
-import { aroundDifference, authoredView, SHOWN_BYTES, storedView } from './views.js';
+import { aroundDifference, authoredView, SHOWN_BYTES, storedView, valueView } from './views.js';
 
-type Reads = 'keys' | 'previousKeys' | 'keyCount' | 'key' | 'download' | 'history' | 'copies';
+type Reads = 'keys' | 'previousKeys' | 'keyCount' | 'key' | 'download' | 'history' | 'pastValue' | 'copies';
 
 /** Answers the Keys page. */
 export function storeAnswers(watch: ClusterWatch): Answers<Reads | 'put' | 'increment' | 'setMember' | 'delete'> {
@@ -45,6 +46,10 @@ export function storeAnswers(watch: ClusterWatch): Answers<Reads | 'put' | 'incr
       return { stored: found && storedView(found, probe.clock, SHOWN_BYTES.alone), refusal, isWriteOnly };
     },
     history: async ({ at, key, from }) => historyPage(watch.at(at), key, from),
+    async pastValue({ at, key, asOf }) {
+      const value = await readAsOf(watch.at(at), key, asOf);
+      return value && valueView(value, SHOWN_BYTES.alone);
+    },
     copies: ({ key }) => copiesOf(watch.probes, key),
     async put({ at, key, text, isBase64, ttlMs: given, over }) {
       const probe = watch.at(at);
@@ -95,12 +100,13 @@ async function apply(probe: Probe, key: string, operation: Operation<Uint8Array>
 async function historyPage(probe: Probe, key: string, from: string): Promise<Page<HistoryRow>> {
   const after = from === '' ? null : stampIn(from);
   const { base, writes, cursor } = await readHistory(probe, { key, after, only: null, writesMax: PAGE_ROWS });
-  const rows = writes.map((past) => ({
+  const rows: HistoryRow[] = writes.map((past) => ({
     ...authoredView(past, past.operation, probe.clock, SHOWN_BYTES.row),
     ...(past.replaced === true && { operation: 'put (its value is gone)', value: null }),
     ...outcomeOf(past.fate),
     ...(past.operation.kind === 'dismiss' && { fate: 'dismissed a conflict' }),
-    stage: past.stage as string,
+    stage: past.stage,
+    ...keptOf(past),
   }));
   if (base !== null) {
     const operation =
@@ -109,6 +115,13 @@ async function historyPage(probe: Probe, key: string, from: string): Promise<Pag
     rows.unshift({ ...view, ...(base.isTotal && { operation: 'total' }), ...outcomeOf(base.fate), stage: 'compacted' });
   }
   return { rows, next: cursor && nameStamp(cursor) };
+}
+
+function keptOf(past: PastWrite<Uint8Array>): Partial<Pick<HistoryRow, 'kept' | 'time'>> {
+  const { user = null, madeAt, acceptedAt, value } = past;
+  if (madeAt === undefined || acceptedAt === undefined) return {};
+  const result = value === undefined ? ('value' in past ? 'absent' : 'unknown') : valueView(value, SHOWN_BYTES.row);
+  return { time: acceptedAt.getTime(), kept: { user, made: madeAt.getTime(), result } };
 }
 
 function outcomeOf(fate: Fate): Pick<HistoryRow, 'fate' | 'stands'> {

@@ -40,6 +40,16 @@ export async function readKey({ connection, timeoutMs }: Probe, key: string): Pr
   return reply.kind === 'found' ? reply : null;
 }
 
+export async function readAsOf(
+  { connection, timeoutMs }: Probe,
+  key: string,
+  asOfMs: number,
+): Promise<Uint8Array | null> {
+  const request = { key: checkedKey(key), asOfMs, needs: null };
+  const reply = served(await promised<ReadReply<Uint8Array>>((done) => connection.readAsOf(request, timeoutMs, done)));
+  return reply.kind === 'found' ? reply.value : null;
+}
+
 export async function readHistory(
   { connection, timeoutMs }: Probe,
   request: Omit<HistoryRequest, 'needs'>,

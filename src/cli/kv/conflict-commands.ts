@@ -17,13 +17,14 @@ import {
   SILENT_HELP,
 } from './client-command.js';
 import { handledBy } from './client-request.js';
+import { addKeepOptions, KEPT_HELP, keepTaskOf } from './history-commands.js';
 
 /** Adds the commands that show the outcome of writes. */
 export function addConflictCommands(program: Command, run: Run): void {
   const history = addCommand(program, 'history', 'nearest')
     .summary('list the writes on a key and their outcomes')
     .description('Prints the writes on a key that a replica still retains, in global write order.')
-    .argument('<KEY>', 'the key')
+    .argument('[KEY]', 'the key')
     .option('--json', 'print one JSON line per write')
     .addHelpText(
       'after',
@@ -68,16 +69,22 @@ With --json:
 "dismissed" is present only for a dismissal, and "replaced" only if the value of
 a put was discarded. A merge also has its expected value and its procedure. A
 value with a time to live has "ttlMs" and the timestamp "expires".
-${PRINTING_HELP}
+${KEPT_HELP}${PRINTING_HELP}
 Example:
   barista history table-4 --at 127.0.0.1:7070`,
     );
-  onAction(history, 'nearest', run, ([key = ''], options) =>
-    handledBy(async () => (await import('./conflict-run.js')).handleHistory, {
-      kind: 'history',
-      key,
-      json: options['json'] === true,
-    }),
+  addKeepOptions(history);
+  onAction(
+    history,
+    'nearest',
+    run,
+    ([key], options) =>
+      keepTaskOf(key, options) ??
+      handledBy(async () => (await import('./conflict-run.js')).handleHistory, {
+        kind: 'history',
+        key: key ?? '',
+        json: options['json'] === true,
+      }),
   );
 
   const conflicts = addCommand(program, 'conflicts', 'nearest')

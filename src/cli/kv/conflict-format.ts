@@ -13,6 +13,17 @@ import { dateFields, formatDate, stampFields, textOf } from './client-format.js'
 type Write = PastWrite<Uint8Array>;
 
 export function formatPastWrite(key: string, write: Write, json: boolean): string {
+  const line = formatLoggedWrite(key, write, json);
+  const { user, madeAt, acceptedAt, value } = write;
+  if (madeAt === undefined || acceptedAt === undefined) return line;
+  const result = 'value' in write ? (value === undefined ? null : textOf(value)) : undefined;
+  if (json) return JSON.stringify({ ...JSON.parse(line), user: user ?? null, madeAt, acceptedAt, result });
+  const outcome = result === undefined ? 'value unknown' : result === null ? 'absent' : `value ${printable(result)}`;
+  const by = user === undefined ? 'no user' : `by ${printable(user)}`;
+  return `${line}; ${by}; made ${madeAt.toISOString()}; accepted ${acceptedAt.toISOString()}; ${outcome}`;
+}
+
+function formatLoggedWrite(key: string, write: Write, json: boolean): string {
   const { operation, stage, resubmitted, replaced, fate } = write;
   if (operation.kind === 'dismiss') return formatDismissal(key, write, operation, json);
   const rest = { stage, resubmitted, ...outcomeFields(fate) };

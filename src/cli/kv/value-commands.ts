@@ -11,6 +11,7 @@ import {
   SILENT_HELP,
 } from './client-command.js';
 import { handledBy } from './client-request.js';
+import { asOfOption } from './history-commands.js';
 
 const WRITES_HELP = `
 Prints nothing. If a replica does not respond, the command tries the next one,
@@ -166,6 +167,7 @@ Examples:
     .argument('<KEY>', 'the key to read')
     .option('--raw', 'print the exact bytes, without a newline')
     .addOption(new Option('--json', 'print the key and the value as a line of JSON').conflicts('raw'))
+    .addOption(asOfOption())
     .addHelpText(
       'after',
       `
@@ -192,6 +194,7 @@ Examples:
     handledBy(async () => (await import('./value-run.js')).handleGet, {
       kind: 'get',
       key,
+      asOfMs: options['asOf'] as number | undefined,
       form: options['json'] === true ? 'json' : options['raw'] === true ? 'raw' : 'text',
     }),
   );

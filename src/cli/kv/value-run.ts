@@ -142,9 +142,14 @@ async function finish(
   return accepted(request, written);
 }
 
-async function get(session: Session<Uint8Array>, { key, form }: GetTask): Promise<number> {
-  const reply = await session.get(key);
+async function get(session: Session<Uint8Array>, { key, form, asOfMs }: GetTask): Promise<number> {
+  const reply = await session.get(key, asOfMs === undefined ? {} : { asOf: asOfMs });
   if (reply.kind === 'missing') throw missingWritesError(reply);
+  if (reply.kind === 'absent' && asOfMs !== undefined) {
+    const message = `key ${quoted(key)} was absent at that time`;
+    printFailure({ code: 'ERR_KEY', message, advice: '`barista history` lists its writes.' });
+    return 1;
+  }
   if (reply.kind === 'absent') {
     const message = `key ${quoted(key)} not found`;
     printFailure({ code: 'ERR_KEY', message, advice: 'Write it first, or query a replica that has received it.' });
@@ -161,4 +166,4 @@ export async function handleGet(request: ClientRequest, task: GetTask): Promise<
   return withSession(request, (session) => get(session, task));
 }
 
-export type GetTask = { readonly kind: 'get'; readonly key: string; readonly form: 'text' | 'raw' | 'json' };
+export type GetTask = { readonly kind: 'get'; readonly asOfMs: number | undefined; readonly key: string; readonly form: 'text' | 'raw' | 'json' };

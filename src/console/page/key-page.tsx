@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Copy, ReplicaView, Stored } from '../calls.js';
+import type { Copy, HistoryRow, ReplicaView, Stored } from '../calls.js';
 import { Badge, Button, Empty, Loaded, Problem, Refusal, ReplicaField, Table } from './controls.jsx';
 import { Dialog } from './dialog.jsx';
 import { download, fromBase64 } from './files.js';
@@ -154,6 +154,8 @@ function History({
 }): VNode {
   const paging = pagingOf(params, ['historyFrom', 'historyPage']);
   const page = usePolled('history', { at, key, from: paging.from });
+  const isKept = page.reply?.rows.some(({ kept }) => kept !== undefined) === true;
+  const columns = ['Time', 'Replica', 'Client', 'Operation', 'Value', 'Outcome', 'Stage'];
   return (
     <section class="card">
       <h3>History, oldest first</h3>
@@ -163,8 +165,8 @@ function History({
             {rows.length === 0 ? (
               <Empty title="No writes">This replica has no write of the key.</Empty>
             ) : (
-              <Table name="History" columns={['Time', 'Replica', 'Client', 'Operation', 'Value', 'Outcome', 'Stage']}>
-                {rows.map(({ stamp, time, replica, client, operation, value, fate, stands, stage }) => (
+              <Table name="History" columns={isKept ? [...columns, 'User', 'Made', 'Result'] : columns}>
+                {rows.map(({ stamp, time, replica, client, operation, value, fate, stands, stage, kept }) => (
                   <tr key={stamp}>
                     <td title={stamp}>{moment(time)}</td>
                     <td>{visible(replica)}</td>
@@ -177,6 +179,7 @@ function History({
                     <td class="wide">{value && <Preview value={value} />}</td>
                     <td>{stands ? <Badge tone="good">{fate}</Badge> : fate}</td>
                     <td class="hint">{stage}</td>
+                    {isKept && <KeptCells kept={kept} />}
                   </tr>
                 ))}
               </Table>
@@ -185,6 +188,39 @@ function History({
           </>
         )}
       </Loaded>
+      {isKept && <AsOfField at={at} name={key} />}
     </section>
+  );
+}
+
+function KeptCells({ kept }: { readonly kept: HistoryRow['kept'] }): VNode {
+  return (
+    <>
+      <td>{visible(kept?.user ?? '')}</td>
+      <td>{kept && moment(kept.made)}</td>
+      <td class="wide">{typeof kept?.result === 'object' ? <Preview value={kept.result} /> : kept?.result}</td>
+    </>
+  );
+}
+
+function AsOfField(props: { readonly at: string; readonly name: string }): VNode {
+  const [asOf, setAsOf] = useState(Number.NaN);
+  return (
+    <>
+      <label class="field">
+        Value as of
+        <input type="datetime-local" step={1} onInput={(event) => setAsOf(Date.parse(event.currentTarget.value))} />
+      </label>
+      {asOf >= 0 && <PastValue key={asOf} {...props} asOf={asOf} />}
+    </>
+  );
+}
+
+function PastValue({ at, name, asOf }: { readonly at: string; readonly name: string; readonly asOf: number }): VNode {
+  const past = usePolled('pastValue', { at, key: name, asOf });
+  return (
+    <Loaded from={past}>
+      {(value) => (value ? <Value value={value} /> : <Empty title="Absent">The key had no value at that time.</Empty>)}
+    </Loaded>
   );
 }

@@ -10,6 +10,7 @@ import {
 } from '../../base/history-keys.js';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../base/ids.js';
 import { DEFAULT_LIMITS, LATEST_CLOCK_MS } from '../../base/limits.js';
+import { isReservedKey } from '../../base/reserved-keys.js';
 import { decodeWrites, encodeWrites } from '../core/keys/write-codec.js';
 import { type AcceptStamp, newWrite, type Write } from '../core/model/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../machine/kv.js';
@@ -140,7 +141,7 @@ function readHead(reader: ByteReader, { subject }: RevisionName): Head {
   const chain = { writes: reader.number(), expiresMs: reader.number() };
   const key = reader.uncachedText() || subject;
   const contents = readAll(reader, () => ({ hash: reader.uncachedText(), size: reader.number() }));
-  if (shortened(key) !== subject || checkKey(key) !== null || !contents.every(isContent))
+  if (shortened(key) !== subject || checkKey(key) !== null || isReservedKey(key) || !contents.every(isContent))
     throw new RangeError('invalid head');
   return { chain, key, contents };
 }

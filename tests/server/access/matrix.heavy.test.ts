@@ -4,6 +4,7 @@ import { BaristaError } from '../../../src/base/errors.js';
 import { originOf } from '../../../src/base/ids.js';
 import { endOfPrefix } from '../../../src/base/key-prefix.js';
 import { fail, promised } from '../../../src/base/outcome.js';
+import { HISTORY_KEYS } from '../../../src/base/reserved-keys.js';
 import { RECORD_KEY } from '../../../src/group/postgres/failover/record.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { FrameSplitter } from '../../../src/net/frames.js';
@@ -71,6 +72,9 @@ const ROWS = {
   scan: { keys: READERS, with: range },
   watch: { keys: READERS, with: prefixed },
   history: { keys: READERS, with: keyed },
+  getAsOf: { keys: READERS, with: keyed },
+  undo: { keys: WRITERS, with: (prefix) => ({ prefix, dryRun: false }) },
+  keepHistory: { admits: ADMINS },
   conflicts: { keys: READERS, with: prefixed },
   writeAttachment: { keys: `${WRITERS} ${PEERS}`, with: keyed },
   readAttachment: { keys: `${READERS} ${PEERS}`, with: (key) => ({ name: { key, hash: '0'.repeat(64), size: 1 } }) },
@@ -230,7 +234,7 @@ test('no caller reads, lists, writes or deletes a reserved key, but the CA and a
   for (const [method, { keys }] of Object.entries(ROWS)) {
     const isList = method === 'store' || method === 'log';
     if (keys === undefined && !isList) continue;
-    for (const name of isList ? [''] : ['\u0000', '\u0000access/', recordKey, RECORD_KEY]) {
+    for (const name of isList ? [''] : ['\u0000', '\u0000access/', recordKey, RECORD_KEY, HISTORY_KEYS]) {
       const outcomes = await Promise.allSettled(CALLERS.map((caller) => ask(method, caller, name)));
       for (const [at, { status, value }] of outcomes.entries()) {
         const isWrite = ['write', 'writeAttachment', 'agree'].includes(METHODS[method].call) && name !== '\u0000';

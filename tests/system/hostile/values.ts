@@ -205,6 +205,9 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   },
   missingAttachments: { 1: i32(1), 2: origin('stranger') },
   checkAttachments: { 1: text('k') },
+  getAsOf: { 1: text('k'), 2: i64(1), 3: vector(entry('nobody', 1)) },
+  undo: { 1: text('k'), 2: i64(1), 3: i64(2), 4: text('ben'), 5: bool(true), 6: text('k') },
+  keepHistory: { 1: text('k'), 2: i64(0) },
   recordBackup: { 1: i64(5) },
   confirmDrop: { 1: list(WireType.struct, [struct({ 1: text('k'), 2: text('1@a#1'), 3: text('v') })]), 2: bool(false) },
   remains: {
@@ -214,6 +217,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     4: bool(false),
     5: i64(1),
     6: bool(false),
+    7: bool(false),
   },
   inspect: { 1: text('stranger'), 2: struct({ 1: i32(1), 2: text('x') }), 3: i32(1) },
   nextInspection: { 1: text('stranger'), 2: i32(1), 3: i64(1), 4: text('x'), 5: bool(true) },

@@ -1,0 +1,109 @@
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { parseDuration } from '../../base/duration.js';
+import { BaristaError } from '../../base/errors.js';
+import { age } from '../option-values.js';
+import { addCommand, onAction, type Run } from './client-command.js';
+import { type ClientTask, handledBy } from './client-request.js';
+
+const TIME_HELP = `A TIME is a duration ago, such as 2h, or a date and time, such as
+2027-03-02T14:30. It is local time unless it ends with Z or an offset.`;
+
+const UNDO_HELP = `
+Lists what it would do on standard error, and asks. The history of the prefix
+must be kept: see "barista history --help". Writes are selected by the time at
+which they were made.
+${TIME_HELP}
+
+Prints one line for each key with selected writes: OUTCOME KEY
+  undone          it has the value that it would have without them
+  partly-undone   the same, but some parts of batches stay
+  already-undone  an earlier undo has covered them
+  superseded      unchanged: later writes decide its value
+  batch           unchanged: another part of their batch cannot be undone
+  unknown         unchanged: some of its writes have no revision
+
+It is safe to run it again, also at another replica.
+
+Exit status:
+  0  success
+  1  the request failed, or the answer was no
+  2  invalid option
+
+Example:
+  barista undo --prefix report/ --since 2h --user ben --at 127.0.0.1:7070`;
+
+export const KEPT_HELP = `
+With --prefix, the command prints the periods for which history is kept there,
+and with --keep it sets one. The history of such a key has all writes of the
+period, and each line ends with "; by USER; made DATE; accepted DATE; value
+VALUE". The JSON then has "user", "madeAt", "acceptedAt" and "result", the value
+after the write. See docs/guide/history.md.
+`;
+
+/** Parses a time in the past, and returns Unix milliseconds. */
+function pastTime(text: string): number {
+  const agoMs = parseDuration(text);
+  if (agoMs !== null) return Math.max(Date.now() - agoMs, 0);
+  try {
+    const hasOffset = /[T ].*(?:Z|[+-]\d\d(?::?\d\d)?)$/i.test(text);
+    const time = hasOffset
+      ? Temporal.Instant.from(text)
+      : Temporal.PlainDateTime.from(text).toZonedDateTime(Temporal.Now.timeZoneId());
+    return time.epochMilliseconds;
+  } catch {
+    throw new InvalidArgumentError('Expected a duration ago such as 2h, or a time such as 2027-03-02T14:30.');
+  }
+}
+
+export function asOfOption(): Option {
+  const description = 'read the kept value of a past time, such as 2h (ago) or 2027-03-02T14:30';
+  return new Option('--as-of <time>', description).argParser(pastTime);
+}
+
+/** Adds the options of `history` that show and change the settings. */
+export function addKeepOptions(history: Command): void {
+  history
+    .option('--prefix <prefix>', 'show for how long the history of these keys is kept')
+    .option('--keep <duration>', 'with --prefix, keep it for this long; 0 stops that', (it) =>
+      it === '0' ? 0 : age(it),
+    );
+}
+
+/** The task of `history` with these options; null if it is to list the writes on a key. */
+export function keepTaskOf(key: string | undefined, options: Readonly<Record<string, unknown>>): ClientTask | null {
+  const { prefix, keep, json } = options as { prefix?: string; keep?: number; json?: true };
+  if ((key === undefined) === (prefix === undefined) || (key !== undefined && keep !== undefined))
+    throw new BaristaError('ERR_OPTION', 'history takes either a key, or --prefix and optionally --keep');
+  if (prefix === undefined) return null;
+  const task = { kind: 'keep-history', prefix, keepMs: keep, json: json === true } as const;
+  return handledBy(async () => (await import('./history-run.js')).handleKeep, task);
+}
+
+export function addUndoCommand(program: Command, run: Run): void {
+  const command = addCommand(program, 'undo', 'first', [10_000, '10s'])
+    .summary('undo the writes of a time range')
+    .description('Gives each key the value that it would have without the selected writes. Later writes stay.')
+    .requiredOption('--prefix <prefix>', 'select the keys with this prefix')
+    .requiredOption('--since <time>', 'select the writes from this time on', pastTime)
+    .option('--until <time>', 'select the writes up to this time (default: now)', pastTime)
+    .option('--user <name>', 'select the writes of this user (default: all writes)')
+    .option('--dry-run', 'print the outcomes, and change nothing')
+    .option('--yes', 'do not ask for confirmation')
+    .option('--json', 'print {"key": string, "outcome": string} for each key')
+    .addHelpText('after', UNDO_HELP);
+
+  onAction(command, 'first', run, (_words, { prefix, since, until, user, dryRun, yes, json }) =>
+    handledBy(async () => (await import('./history-run.js')).handleUndo, {
+      kind: 'undo',
+      selection: {
+        prefix: prefix as string,
+        since: since as number,
+        ...(until !== undefined && { until: until as number }),
+        ...(user !== undefined && { user: user as string }),
+      },
+      isDryRun: dryRun === true,
+      isConfirmed: yes === true,
+      json: json === true,
+    }),
+  );
+}

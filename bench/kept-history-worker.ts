@@ -32,7 +32,14 @@ async function write(count: number): Promise<void> {
     const reports = replica.session({ user: `user${at % 7}` }).collection('report/', json());
     const put = (n: number) => {
       const note = Array.from({ length: 20 }, word).join(' ');
-      return reports.put(`${n % RECORDS}`, { ship: word(), state: 'open', crew: n % 50, port: word(), by: word(), note });
+      return reports.put(`${n % RECORDS}`, {
+        ship: word(),
+        state: 'open',
+        crew: n % 50,
+        port: word(),
+        by: word(),
+        note,
+      });
     };
     await Promise.all(Array.from({ length: IN_FLIGHT }, (_, i) => put(at + i)));
   }

@@ -3,6 +3,8 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { revisionKey } from '../../src/base/history-keys.js';
+import { promised } from '../../src/base/outcome.js';
 import { openDevice } from '../../src/device/node/library.js';
 import { resetSite } from '../../src/hub/admin.js';
 import { decodeCursor } from '../../src/hub/site/cursor.js';
@@ -54,6 +56,20 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
     ]);
     expect(await chain.untilSent(other)).toEqual({ menu: 'theirs' });
     await untilReported(chain, one.site, { replica: 'till 1', backlog: 0, problem: null });
+  });
+
+  test("a site's kept history has the writes of its feeds, and does not reach the hub", async () => {
+    const chain = await newChain();
+    const till = await chain.replica('shop', 'till');
+    await promised((done) => till.driver.keepHistory({ prefix: '', keepMs: 86_400_000 }, done));
+    for (const price of ['2', '3']) {
+      await chain.send('all', { price });
+      await untilHas(till, { price });
+    }
+    await till.session.put('sale', 'tea');
+    await chain.untilHubHas('shop', { sale: 'tea' });
+    expect((await till.session.history('price')).writes.map(({ value }) => value)).toEqual(['2', '3']);
+    expect(await chain.engine.get('shop', revisionKey('sale', (await till.session.get('sale')).stamp))).toBeNull();
   });
 
   test('every key and value passes down a feed, up to the hub, and through a restore', async () => {

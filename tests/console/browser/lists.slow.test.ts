@@ -28,6 +28,22 @@ describe.skipIf(!hasChromium)("the console's lists and tiles", () => {
     return office;
   }
 
+  test('the page of a key whose history is kept shows its users, and its value at a chosen time', async () => {
+    const { replica, at } = await embedded('depot');
+    await replica.keepHistory('', 86_400_000);
+    await replica.session({ user: 'ana' }).put('milk', 'fresh');
+    // The field has whole seconds.
+    await new Promise((resolve) => setTimeout(resolve, 1_100));
+    const time = Temporal.Now.plainDateTimeISO().toString({ smallestUnit: 'second' }).replace(/:00$/, '');
+    await replica.session({ user: 'ben' }).put('milk', 'sour');
+    const tab = await consoleOf(at);
+    await tab.follow('Keys');
+    await tab.follow('milk');
+    await tab.shows('[aria-label=History] td:nth-child(8)', ['ana', 'ben']);
+    await tab.page.getByLabel('Value as of').fill(time);
+    await expect.poll(() => tab.page.locator('label.field + .stack').last().textContent()).toContain('fresh');
+  });
+
   test('the address keeps the place among keys, which can be counted, jumped to and reversed', async () => {
     const { replica, at } = await embedded('depot');
     await Promise.all(numbered(300).map((n) => replica.session().put(`order/${n}`, 'tea')));

@@ -294,3 +294,22 @@ test.each([
   await pause(8_000);
   expect([(await till.run('keys')).trim(), (await depot.run('keys')).trim()]).toEqual(['oslo', 'bern']);
 });
+
+test('history is kept only once every member is upgraded, and an old replica cannot join afterwards', async () => {
+  const { old, now } = openMixed();
+  const shop = await now.start('shop', TERMS);
+  let office = await old.start('office', `${TERMS} ${shop.peer}`);
+  await (await office.session.put('k/1', 'x')).replicated(2, SLOW);
+  const keep = () => shop.attempt('history --prefix k/ --keep 1d');
+  expect(await keep()).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('replica office can read it') });
+
+  await office.stop();
+  office = await now.start('office', TERMS);
+  await expect.poll(async () => (await keep()).exitCode, { timeout: 60_000 }).toBe(0);
+  await (await shop.session.put('k/1', 'y')).replicated(2, SLOW);
+  expect((await office.session.history('k/1')).writes).toMatchObject([{ value: 'y' }]);
+
+  const van = await old.start('van', `${TERMS} ${shop.peer}`);
+  await expect.poll(async () => (await shop.attempt('status')).stdout, { timeout: 60_000 }).toMatch(/van cannot read/);
+  expect((await van.attempt('keys')).stdout).toBe('');
+});

@@ -53,8 +53,9 @@ export function acceptRecorded(
   });
   const issued = core.reader.claimed.seen.highestTime();
   const reply = core.accept(request, now, isJoined || subjects.length > 0);
-  // A retry has its first stamp, and its revisions.
-  if (reply.kind !== 'accepted' || reply.stamp.acceptTime <= issued) return reply;
+  if (reply.kind !== 'accepted') return reply;
+  // A retry has the stamp of its first copy, which has its revisions. That copy may be part of an unfinished transfer.
+  if (reply.stamp.acceptTime <= issued || !core.reader.claimed.seen.includes(reply.stamp)) return reply;
 
   const user = userOfDevice(request.client) ?? request.user ?? '';
   const ageMs = (isBatch(request) && request.saw?.ageMs) || 0;

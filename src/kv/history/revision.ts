@@ -125,7 +125,8 @@ export function decodeRevision(name: RevisionName, origin: Origin, pieces: reado
     const { chain, key } = readHead(reader, name);
     const acceptedMs = reader.number();
     const madeMs = acceptedMs - reader.number();
-    const [user, nextKey] = [reader.text(), reader.uncachedText()];
+    const user = reader.text();
+    const nextKey = reader.uncachedText();
     const undoes = readAll(reader, () => reader.number());
     const write = { ...readWrite(reader, key, NO_BYTES), origin };
     const before = reader.remaining === 0 ? null : readCheckpoint(reader, write);

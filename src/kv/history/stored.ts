@@ -100,7 +100,8 @@ export class StoredHistory {
   /** The present state of a key. Throws if the replica lacks a merge procedure for it. */
   checkpointOf(key: string): Checkpoint {
     const { claimed } = this.core.reader;
-    const [folded, base] = [claimed.folded(key), claimed.baseOrTombstone(key)];
+    const folded = claimed.folded(key);
+    const base = claimed.baseOrTombstone(key);
     if (folded?.kind === 'unknown') throw new BaristaError('ERR_PROCEDURE', missingProcedureMessage(key, folded));
     const logged = claimed.entryOf(key).history.filter((write) => claimed.seen.includes(write));
     const vector = new VersionVector();
@@ -108,11 +109,11 @@ export class StoredHistory {
       vector.raise(origin, acceptTime);
 
     const hasEnded = folded === null || isExpired(folded, this.today);
-    const last = logged.at(-1) ?? base;
+    const written = [...listOf(base), ...logged].reduce((latest, write) => Math.max(latest, dateOf(write)), 0);
     const ended = hasEnded ? (folded?.expires ?? droppedAt(base) ?? 0) : 0;
     return {
       state: hasEnded ? { kind: 'delete' } : kvMachine.total(folded.value, folded.expires),
-      sinceMs: Math.min(this.msOf(Math.max(last === null ? 0 : dateOf(last), ended)), this.utcMs),
+      sinceMs: Math.min(this.msOf(Math.max(written, ended)), this.utcMs),
       stamps: vector.sorted().map(([origin, acceptTime]) => ({ origin, acceptTime })),
     };
   }

@@ -85,7 +85,8 @@ export class KeyUndo {
 
     for (const [at, step] of this.#steps.entries().drop(start)) {
       const { operation } = step.write;
-      const [id, date] = [this.#ids[at] as number, dateOf(step.write)];
+      const id = this.#ids[at] as number;
+      const date = dateOf(step.write);
       const isExamined = operation.kind === 'merge' || kvMachine.isBlind(operation);
       const previous = isExamined ? stateAt(actual, key, date) : null;
       const isApplied = applyStep(actual, step);
@@ -107,7 +108,8 @@ export class KeyUndo {
       }
     }
 
-    const [from, to] = [stateAt(actual, key, today), stateAt(wanted, key, today)];
+    const from = stateAt(actual, key, today);
+    const to = stateAt(wanted, key, today);
     const { superseded } = changes;
     if (areSameStates(from, to)) return { inverses: [], superseded };
     // Opposite increments commute with those that are still on their way.
@@ -196,12 +198,15 @@ function slotsIn(operation: KvOperation): readonly string[] {
 
 /** The weakest operation that turns one state into the other, so that a concurrent edit survives it if it can. */
 function operationBetween(from: KvOperation, to: KvOperation, today: number): KvOperation {
-  const [current, value, expires] = [valueIn(from), valueIn(to), expiryIn(to)];
+  const current = valueIn(from);
+  const value = valueIn(to);
+  const expires = expiryIn(to);
   if (value === undefined) return { kind: 'delete' };
   const lasting = expires === undefined ? {} : { ttlMs: Math.ceil((expires - today) / HYBRID_TICKS_PER_MS) };
   if (current === undefined) return { kind: 'putIfAbsent', value, ...lasting };
 
-  const [before, after] = [objectIn(current), objectIn(value)];
+  const before = objectIn(current);
+  const after = objectIn(value);
   const patch = before && after && patchBetween(before, after);
   const merge: KvOperation = patch
     ? { kind: 'merge', procedure: PATCH_EXISTING, value: bytesOf(patch), expects: null }

@@ -1,6 +1,6 @@
 import { printable, quoted } from '../../base/printable.js';
 import { formatUtc } from '../../base/utc.js';
-import { type Client, type KeptHistory, type UndoneKey, type UndoOptions } from '../../client/library.js';
+import type { Client, KeptHistory, UndoneKey, UndoOptions } from '../../client/library.js';
 import { confirm } from '../confirm.js';
 import { showLines } from '../standard-streams.js';
 import { TerminalLine } from '../terminal-line.js';

@@ -166,4 +166,9 @@ export async function handleGet(request: ClientRequest, task: GetTask): Promise<
   return withSession(request, (session) => get(session, task));
 }
 
-export type GetTask = { readonly kind: 'get'; readonly asOfMs: number | undefined; readonly key: string; readonly form: 'text' | 'raw' | 'json' };
+export type GetTask = {
+  readonly kind: 'get';
+  readonly asOfMs: number | undefined;
+  readonly key: string;
+  readonly form: 'text' | 'raw' | 'json';
+};

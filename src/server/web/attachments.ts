@@ -17,8 +17,8 @@ import { isReservedKey } from '../../base/reserved-keys.js';
 import type { Attachments } from '../../client/session/attachments.js';
 import { openSession } from '../../client/session/open-session.js';
 import type { Route } from '../../client/session/route.js';
-import { isUnder } from '../../device/protocol/values.js';
 import { byUser } from '../../client/session/session-writer.js';
+import { isUnder } from '../../device/protocol/values.js';
 import type { AttachmentName, ReadAttachmentReply } from '../../kv/core/messages/attachment.js';
 import type { AttachmentService } from '../attachments/service.js';
 import {

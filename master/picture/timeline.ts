@@ -1,6 +1,6 @@
 import { formatCount } from '../../src/base/printable.js';
 import { clockTime, nameSide, nameSides, peakOf, summarize } from '../../src/lab/sim/timeline/summary.js';
-import type { Band, Lane, Span, Tally, Timeline } from '../../src/lab/sim/timeline/timeline.js';
+import type { Band, Lane, RunTimeline, Span, Tally } from '../../src/lab/sim/timeline/timeline.js';
 import type { Violation } from '../../src/lab/sim/verdict.js';
 import { duration } from '../../src/lab/units.js';
 import type { PictureFormat } from './drawing.js';
@@ -40,7 +40,7 @@ const STYLE = `${DIAGRAM_STYLE}
 export interface SimulationRun {
   /** The command that repeats it. */
   readonly title: string;
-  readonly timeline: Timeline;
+  readonly timeline: RunTimeline;
   readonly violations: readonly Violation[];
   /** False if no client made a request. */
   readonly hasJudged: boolean;
@@ -71,7 +71,7 @@ ${svg}</html>
 /** Draws from top to bottom. */
 class TimelineDrawing {
   readonly #run: SimulationRun;
-  readonly #timeline: Timeline;
+  readonly #timeline: RunTimeline;
   readonly #endMs: number;
   /** The lag that fills a lane. All lanes have the same scale. */
   readonly #lagMax: number;

@@ -47,7 +47,7 @@ export interface Comparison {
   /** True if there are keys, and all of them are unsettled. Nothing has then been found equal. */
   readonly isVoid: boolean;
   /** False if the comparison was abandoned because too many keys were unsettled. */
-  readonly isWhole: boolean;
+  readonly isConclusive: boolean;
 }
 
 /**
@@ -97,7 +97,7 @@ class Comparator {
     const different = (await this.#compare(null, null, 0)) ?? (await this.#recheck());
     const moving = this.#unsettled.length;
     const isVoid = moving > 0 && this.#unsettled.filter(({ isCounted }) => isCounted).length >= this.#keys;
-    return { keys: this.#keys, different, moving, isVoid, isWhole: !this.#isAbandoned };
+    return { keys: this.#keys, different, moving, isVoid, isConclusive: !this.#isAbandoned };
   }
 
   get #isAbandoned(): boolean {

@@ -9,8 +9,8 @@ import type { Extent, Source, State, Stored } from '../client/query/source.js';
 import { millisecondsOf } from '../client/session/stamp.js';
 import type { KeyEntry } from '../kv/core/ports/storage.js';
 import { STEP_MS } from '../kv/core/time/time-of-day.js';
-import type { Feed } from '../kv/feed/feed.js';
-import type { Feeds } from '../kv/feed/feeds.js';
+import type { ChangeFeed } from '../kv/feed/feed.js';
+import type { ChangeFeeds } from '../kv/feed/feeds.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { systemClock } from '../net/system.js';
 
@@ -21,19 +21,19 @@ interface Watcher {
   readonly prefix: string;
   readonly changed: (keys: Iterable<string> | null) => void;
   /** Null until the next read opens it. */
-  feed: Feed | null;
+  feed: ChangeFeed | null;
 }
 
 /** A replica's claimed state, which has whole batches only, as the source of its indexes and live queries. */
 export class ReplicaSource implements Source {
-  readonly #feeds: Feeds;
+  readonly #feeds: ChangeFeeds;
   readonly #clock: Clock;
   readonly #watchers = new Set<Watcher>();
   /** The latest time by which a read has hidden expired values. */
   #hiddenUpTo = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(feeds: Feeds, clock: Clock = systemClock) {
+  constructor(feeds: ChangeFeeds, clock: Clock = systemClock) {
     this.#feeds = feeds;
     this.#clock = clock;
   }
@@ -83,7 +83,7 @@ export class ReplicaSource implements Source {
   /** Reports all changes so far. Throws while the replica cannot be read. */
   #drain(watcher: Watcher): void {
     const { prefix, changed, feed } = watcher;
-    const next = (from: Feed) => this.#feeds.next(from, Number.POSITIVE_INFINITY);
+    const next = (from: ChangeFeed) => this.#feeds.next(from, Number.POSITIVE_INFINITY);
     if (feed !== null) {
       try {
         for (let page = next(feed); page !== null; page = next(feed)) changed(page.changes.map(({ key }) => key));

@@ -134,8 +134,8 @@ class Cluster implements TestCluster {
     if (named.length > new Set(named).size) throw wrong('partition names a machine twice');
     const count = this.#replicas.length + this.#deviceMachines.size;
     // A test that meant to separate these nodes would otherwise pass without a partition.
-    const isWhole = named.length > 1 && sides.some(({ length }) => length === count);
-    if (named.length === 0 || isWhole)
+    const hasSideOfAll = named.length > 1 && sides.some(({ length }) => length === count);
+    if (named.length === 0 || hasSideOfAll)
       throw wrong('this partition separates nothing: pass each side as one argument, as in partition([a, b], c)');
     this.#network.partition(sides);
     this.#reconnect();

@@ -63,7 +63,7 @@ test('compares a van with certificates, and its attachments', PATIENCE, async ()
   });
   expect(report).toMatchObject({
     replicas: { length: 2 },
-    isWhole: true,
+    isConclusive: true,
     different: null,
     attachments: 1,
     noContent: [],

@@ -80,8 +80,8 @@ export async function countKeys(
 ): Promise<ReplyOf<'keyCount'>> {
   let count = 0;
   const scansMax = isFull ? Number.POSITIVE_INFINITY : COUNT_SCANS_MAX;
-  const isWhole = await visitKeys(probe, { prefix, scansMax, signal }, ({ length }) => {
+  const hasVisitedAll = await visitKeys(probe, { prefix, scansMax, signal }, ({ length }) => {
     count += length;
   });
-  return { count, isCut: !isWhole };
+  return { count, isCut: !hasVisitedAll };
 }

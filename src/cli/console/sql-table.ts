@@ -28,8 +28,8 @@ export async function tableOf(
     if (isCut) break;
   }
   const rows = result.rows.map((row) => row.map(cellOf));
-  const isWhole = !isCut && rows.every((row) => row.every(({ text }) => text.length <= CELL_LENGTH_MAX));
-  const [columns, csv] = [result.columns.map(({ name }) => name), isWhole ? await csvOf([result]) : null];
+  const isUncut = !isCut && rows.every((row) => row.every(({ text }) => text.length <= CELL_LENGTH_MAX));
+  const [columns, csv] = [result.columns.map(({ name }) => name), isUncut ? await csvOf([result]) : null];
   return { table: { columns, rows, isCut, statement, csv }, changes: result.changes };
 }
 

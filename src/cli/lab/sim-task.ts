@@ -7,7 +7,7 @@ import { replicasOf } from '../../lab/sim/plan-names.js';
 import { writeSettings } from '../../lab/sim/script.js';
 import { shrink } from '../../lab/sim/shrink.js';
 import { TimelineObserver } from '../../lab/sim/timeline/observer.js';
-import type { Timeline } from '../../lab/sim/timeline/timeline.js';
+import type { RunTimeline } from '../../lab/sim/timeline/timeline.js';
 import type { PlanChecker, Verdict, Violation } from '../../lab/sim/verdict.js';
 import { HistoryFile } from './history-file.js';
 import type { Merging } from './sim-merging.js';
@@ -37,7 +37,7 @@ export interface SimResult {
   readonly settings: string;
   readonly verdict: Verdict;
   /** Absent unless the task asked for it. */
-  readonly timeline?: Timeline;
+  readonly timeline?: RunTimeline;
   readonly realMs: number;
   /** The part of that time that the checks took. */
   readonly checkMs: number;

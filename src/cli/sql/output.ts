@@ -64,7 +64,7 @@ export class Output {
   }
 
   /** Closes the file of `.once` after a result, even an incomplete one. */
-  endResult(isWhole: boolean): void {
-    if (this.#file?.isOnce === true && (isWhole || this.#file.hasText)) this.toScreen();
+  endResult(hasAllRows: boolean): void {
+    if (this.#file?.isOnce === true && (hasAllRows || this.#file.hasText)) this.toScreen();
   }
 }

@@ -83,13 +83,13 @@ export class SqlShell {
   /** Executes one statement and prints its rows. Returns the number of changed rows; null if it has result columns. */
   async enter(statement: string): Promise<number | null> {
     const since = performance.now();
-    let isWhole = false;
+    let hasAllRows = false;
     try {
       const changes = await this.#record(statement, 'query', () => this.#printRows(statement));
-      isWhole = changes === null;
+      hasAllRows = changes === null;
       return changes;
     } finally {
-      this.#output.endResult(isWhole);
+      this.#output.endResult(hasAllRows);
       if (this.#isTimed) this.#options.note(`${((performance.now() - since) / 1_000).toFixed(3)} s\n`);
     }
   }

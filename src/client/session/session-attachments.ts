@@ -110,8 +110,8 @@ export class SessionAttachments implements Attachments {
     const type = checkedType(options.type ?? (source instanceof Blob ? source.type : undefined));
     checkProgress(options);
     const whole = source instanceof ArrayBuffer ? new Uint8Array(source) : source;
-    const isWhole = whole instanceof Blob || isBytes(whole);
-    return { ...(await (isWhole ? this.#sendWhole(sending, whole) : this.#sendStream(sending, whole))), type };
+    const isRereadable = whole instanceof Blob || isBytes(whole);
+    return { ...(await (isRereadable ? this.#sendWhole(sending, whole) : this.#sendStream(sending, whole))), type };
   }
 
   /** Hashes first. The hash names the upload, so that any process can resume it, at any replica. */

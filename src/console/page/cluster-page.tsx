@@ -72,10 +72,10 @@ function Summary({ cluster, conflicts }: { readonly cluster: ClusterView; readon
   const ids = new Set(up.map(({ id }) => id));
   // A peer notices a stopped replica only at its next pull, and a replica that has never responded has no link yet.
   const isInDoubt = links.some(({ a, b }) => !ids.has(a) || !ids.has(b)) || unfollowedOf(cluster).length > 0;
-  const isWhole = troubled === 0 && omitted === 0 && unfollowedOf(cluster).length === 0;
+  const isHealthy = troubled === 0 && omitted === 0 && unfollowedOf(cluster).length === 0;
   return (
     <dl class="tiles">
-      <Tile name="Replicas" tone={up.length < replicas.length ? 'bad' : isWhole ? 'good' : 'warn'}>
+      <Tile name="Replicas" tone={up.length < replicas.length ? 'bad' : isHealthy ? 'good' : 'warn'}>
         {up.length} of {replicas.length} up
         {troubled > 0 && up.length === replicas.length && `, ${troubled} with notices`}
       </Tile>

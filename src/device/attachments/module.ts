@@ -5,7 +5,7 @@ import type { AttachmentSupport, Device, DeviceAttachments, Problem } from '../a
 import type { DeviceCore } from '../core/device-core.js';
 import type { Credentials } from '../credentials.js';
 import type { Budget } from './core/budget.js';
-import type { ContentNotice } from './core/contents.js';
+import type { ContentEvent } from './core/contents.js';
 import type { BlobPort } from './core/records.js';
 
 /* With the budget, all that a device knows of attachments. The rest is bundled only with `withAttachments`. */
@@ -49,8 +49,8 @@ export interface AttachmentModule {
   /** Discards the content of those of its problems that have these IDs. */
   dismiss(ids: readonly string[]): Promise<void>;
   /** Sends a notice to the other tabs. */
-  tell: (notice: ContentNotice) => void;
-  receive(notice: ContentNotice): void;
+  tell: (notice: ContentEvent) => void;
+  receive(notice: ContentEvent): void;
   /** Makes this tab upload although it does not lead, because the leader cannot. */
   standIn(isNeeded: boolean): void;
   /** The number of contents that a logout would lose. */

@@ -20,7 +20,7 @@ import type {
 import { lastWrite, WAIT_OPTIONS } from '../calls.js';
 import { fromWireError } from '../protocol/values.js';
 import { CallOrder, type StoringPut } from './call-order.js';
-import { type ContentNotice, Contents, isUpload } from './core/contents.js';
+import { type ContentEvent, Contents, isUpload } from './core/contents.js';
 import { CoreKeys } from './core/core-keys.js';
 import type { Entry } from './core/ledger.js';
 import { type ContentProblem, type Held, RESERVE } from './core/records.js';
@@ -133,7 +133,7 @@ class Transfers implements AttachmentModule {
     return this;
   }
 
-  receive(notice: ContentNotice): void {
+  receive(notice: ContentEvent): void {
     this.#contents.receive(notice);
     if (notice.kind === 'pin' && notice.hash !== null) this.#pins.watch(notice.key);
   }

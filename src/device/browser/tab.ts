@@ -1,4 +1,4 @@
-import type { ContentNotice } from '../attachments/core/contents.js';
+import type { ContentEvent } from '../attachments/core/contents.js';
 import { CONNECTING, type LinkCommand, type LinkState } from '../core/device-core.js';
 import { FORMAT } from '../core/meta.js';
 import { LOGGED_OUT, loggedOut, type OpenDevice } from '../device.js';
@@ -22,7 +22,7 @@ interface Message {
   uploads?: true;
   /** With `link`: the latest format of the storage that the sender can read. Default: 1. */
   format?: number;
-  content?: ContentNotice;
+  content?: ContentEvent;
   logout?: true;
   /** The application has called `pause`, `resume` or `reconnect`. A paused tab also answers a hello with `pause`. */
   command?: LinkCommand;

@@ -128,8 +128,8 @@ export class Download {
       const pages = yield* this.#store.readPartial();
       for (const changes of pages) this.#add(changes);
       this.#savedPages = partial.length;
-      const isWhole = bookmark?.version === version && bookmark.pages === partial.length;
-      if (isWhole && pages.every((changes) => changes.length > 0)) this.#bookmark = bookmark;
+      const isAtBookmark = bookmark?.version === version && bookmark.pages === partial.length;
+      if (isAtBookmark && pages.every((changes) => changes.length > 0)) this.#bookmark = bookmark;
       if (!this.isCurrent) this.#reset(false);
     }
     if (this.#mustCompare || (this.#bookmark?.stalls ?? 0) >= STALLS_MAX) this.#bookmark = null;

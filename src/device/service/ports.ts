@@ -4,7 +4,7 @@ import type { Done } from '../../base/outcome.js';
 import type { Clock, Timers } from '../../base/time.js';
 import type { Answering, Submission } from '../../kv/core/messages/calls.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
-import type { Feeds } from '../../kv/feed/feeds.js';
+import type { ChangeFeeds } from '../../kv/feed/feeds.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 
 /** What the user of a connection may do. */
@@ -23,7 +23,7 @@ export type Authorize<G extends Grant> = (user: string, token: string | undefine
 
 /** The part of a replica's driver that serves devices. */
 export interface DeviceHost extends Pick<Answering<KvOperation, Uint8Array>, 'writeState' | 'conflicts'> {
-  readonly feeds: Feeds;
+  readonly feeds: ChangeFeeds;
   /** Stamps a write or batch, or returns why not. It is durable after `feeds.settle`. See `Replica.accept`. */
   accept(request: Submission<KvOperation>, isJoined?: boolean): BaristaError | null;
   /** Returns why the disk cannot store writes, if it has failed and still fails a local test. */

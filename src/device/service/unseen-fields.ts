@@ -49,14 +49,14 @@ export class FieldFate {
   add({ operation, write, isOwn, made, isMeant }: Change, next: number): void {
     const digest = this.digest;
     const before = this.holder;
-    const isWhole = kvMachine.isBlind(operation);
+    const isBlind = kvMachine.isBlind(operation);
     // In doubt, a patch has changed the field, and a put has not. The put is then listed as overwritten.
-    const differs = digest === undefined ? !isWhole : next !== digest && !(digest === NO_PARENT && next === NO_FIELD);
+    const differs = digest === undefined ? !isBlind : next !== digest && !(digest === NO_PARENT && next === NO_FIELD);
     this.digest = next;
     this.holder = isOwn ? null : write;
     // A field that the device lacked too was not removed, but is new.
     const isRemoved = operation.kind === 'delete' || (next <= NO_FIELD && next < (this.#had ?? digest ?? NO_PARENT));
-    if (differs || isWhole) this.removal = !isOwn && isWhole && isRemoved ? write : null;
+    if (differs || isBlind) this.removal = !isOwn && isBlind && isRemoved ? write : null;
     if (isOwn) {
       // The field has the device's own draft, as after a server that lacked the later write has accepted that.
       if (differs) this.changedAt = 0;
@@ -69,7 +69,7 @@ export class FieldFate {
     const isChanged = this.changedAt > 0 || isMeant || (differs && !this.#own.has(next));
     if (isChanged) this.changedAt = Math.max(this.changedAt, made);
     // A put that undoes a change which its writer had not seen has only repeated the field.
-    const isUnaware = isWhole && !isMeant && next === this.#had && write && before && !knows(write, before);
+    const isUnaware = isBlind && !isMeant && next === this.#had && write && before && !knows(write, before);
     if (write !== null && (isChanged ? isUnaware : digest !== undefined))
       this.repeaters = [...this.repeaters.slice(1 - REPEATERS_MAX), write];
   }
@@ -143,9 +143,9 @@ export class UnseenFields {
     const positions = lists.flatMap((list = []) => list.slice(list.findLastIndex((it) => it < fate.position) + 1));
     for (const position of positions.sort((a, b) => a - b)) {
       const change = this.#changes[position] as Change;
-      const isWhole = kvMachine.isBlind(change.operation);
-      const fields = isWhole ? documentOf(edit, change.operation) : editOf(change.operation);
-      if (isWhole || valueAt(fields, field) !== undefined) fate.add(change, digestAt(fields, field));
+      const isBlind = kvMachine.isBlind(change.operation);
+      const fields = isBlind ? documentOf(edit, change.operation) : editOf(change.operation);
+      if (isBlind || valueAt(fields, field) !== undefined) fate.add(change, digestAt(fields, field));
     }
     fate.position = this.#changes.length;
     return fate;

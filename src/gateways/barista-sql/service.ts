@@ -147,9 +147,9 @@ export class BaristaSql {
   /** Fills in omitted fields from the client's existing session, or else with the defaults of PostgreSQL's clients. */
   #loginOf({ client_id, user, database }: Connection): Login {
     for (const text of [client_id, user, database]) checkText(text ?? '');
-    const isWhole = user !== undefined && database !== undefined;
+    const isNamed = user !== undefined && database !== undefined;
     const fits = ({ id, login }: Session): boolean => id === client_id && login.user === (user ?? login.user);
-    const logins = isWhole ? [] : [...this.#sessions.values()].filter(fits).map(({ login }) => login);
+    const logins = isNamed ? [] : [...this.#sessions.values()].filter(fits).map(({ login }) => login);
     const [known] = logins;
     if (logins.some((login) => login.user !== known?.user))
       throw new DatabaseError('08003', 'several users have this client_id', 'Set user, or choose another client_id.');

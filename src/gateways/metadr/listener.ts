@@ -23,7 +23,7 @@ export function listenToMetadr(address: Address, tree: Tree, log: Log): Promise<
   return listenToCalls(address, 'a metaDR client', begin, log);
 }
 
-async function answer(client: TreeClient, { bytes, isWhole }: Received): Promise<Buffer> {
+async function answer(client: TreeClient, { bytes, isUntruncated }: Received): Promise<Buffer> {
   const call = readCall(bytes);
   if (Buffer.isBuffer(call)) return call;
   const { xid, program, version, procedure, argument } = call;
@@ -31,7 +31,7 @@ async function answer(client: TreeClient, { bytes, isWhole }: Received): Promise
   if (version !== VERSION) return writeReply(xid, 'program mismatch', words(VERSION, VERSION));
   const name = nameOf(procedure);
   if (name === null) return writeReply(xid, 'procedure unavailable');
-  if (!isWhole) return writeReply(xid, 'garbage arguments');
+  if (!isUntruncated) return writeReply(xid, 'garbage arguments');
   try {
     return writeReply(xid, 'success', writeResult(await client.answer(readArgument(name, argument))));
   } catch (thrown) {

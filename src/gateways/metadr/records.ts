@@ -9,7 +9,7 @@ const LENGTH_MAX = 64 * 1024 * 1024;
 export interface Received {
   readonly bytes: Buffer;
   /** False if the record exceeded the limit, so `bytes` is truncated. */
-  readonly isWhole: boolean;
+  readonly isUntruncated: boolean;
 }
 
 /** Wraps a message in a single-fragment record. */
@@ -55,7 +55,7 @@ export class RecordSplitter {
         this.#hold(part);
       }
       if (this.#missing > 0 || !this.#isLast) continue;
-      const received = { bytes: this.#held.subarray(0, this.#filled), isWhole: this.#filled === this.#length };
+      const received = { bytes: this.#held.subarray(0, this.#filled), isUntruncated: this.#filled === this.#length };
       this.#isLast = false;
       this.#length = 0;
       this.#held = Buffer.alloc(0);

@@ -112,9 +112,9 @@ class Shell {
         return;
       }
       text = text === '' ? line : `${text}\n${line}`;
-      const isWhole = /;\s*$/.test(line) && splitSql(text).at(-1)?.isComplete !== false;
-      if (!isWhole && text.trim() !== '') continue;
-      if (isWhole) await this.#enter(splitSql(text).map((part) => part.text));
+      const isTerminated = /;\s*$/.test(line) && splitSql(text).at(-1)?.isComplete !== false;
+      if (!isTerminated && text.trim() !== '') continue;
+      if (isTerminated) await this.#enter(splitSql(text).map((part) => part.text));
       text = '';
     }
   }

@@ -6,7 +6,7 @@ export type Message =
   | VoteResponse
   | Append
   | AppendResponse
-  | CommitNotice
+  | CommitAnnouncement
   | Fetch
   | FetchResponse
   | SnapshotChunk
@@ -70,7 +70,7 @@ export interface CommitRequest {
 }
 
 /** Announces that the log is committed up to a position. It has no response. */
-export interface CommitNotice {
+export interface CommitAnnouncement {
   readonly kind: 'agreed';
   readonly epoch: number;
   readonly position: Position;

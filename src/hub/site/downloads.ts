@@ -4,7 +4,7 @@ import { type HubCalls, type Message, malformed, type Replies } from '../protoco
 import { PageSize } from './page-size.js';
 import type { ReadAhead } from './read-ahead.js';
 
-type FeedPage = Message<Replies['feed']>;
+type HubFeedPage = Message<Replies['feed']>;
 
 /** Reads rows and feeds from the hub, in pages that the link has recently managed. */
 export class Downloads {
@@ -13,11 +13,11 @@ export class Downloads {
   /** The rows that an upload needs have their own size, since a short answer splits its page. */
   readonly #fetchSize: PageSize;
   readonly #steady: () => number;
-  readonly #ahead: ReadAhead<FeedPage> | undefined;
+  readonly #ahead: ReadAhead<HubFeedPage> | undefined;
   /** The duration of the last page of a feed that was not requested ahead. */
   #lastPageMs = 0;
 
-  constructor(link: HubCalls, steady: () => number, ahead?: ReadAhead<FeedPage>) {
+  constructor(link: HubCalls, steady: () => number, ahead?: ReadAhead<HubFeedPage>) {
     this.#link = link;
     this.#steady = steady;
     this.#ahead = ahead;
@@ -40,7 +40,7 @@ export class Downloads {
   }
 
   /** `feeds` are all those of the site. Returns 'pending' while a page that was requested ahead is on its way. */
-  async feed(feed: string, feeds: readonly string[], after: number): Promise<FeedPage | 'pending'> {
+  async feed(feed: string, feeds: readonly string[], after: number): Promise<HubFeedPage | 'pending'> {
     const early = await this.#ahead?.take(nameOf(feed, feeds, after));
     if (early != null) return early;
     const begunAt = this.#steady();
@@ -61,7 +61,7 @@ export class Downloads {
     this.#ahead?.close();
   }
 
-  #feedOn(link: HubCalls, feed: string, feeds: readonly string[], after: number): Promise<FeedPage> {
+  #feedOn(link: HubCalls, feed: string, feeds: readonly string[], after: number): Promise<HubFeedPage> {
     const several = feeds.length > 1 && { feeds };
     return this.#size.transfer(
       (bytesMax) => link.call({ call: 'feed', feed, after, bytesMax, ...several }),

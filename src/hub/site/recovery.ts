@@ -4,7 +4,7 @@ import type { Origin } from '../../base/ids.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
 import { latestTimeOf } from '../../kv/core/anti-entropy/key-exchange.js';
 import { stampsOf } from '../../kv/core/keys/summary.js';
-import { divergence, type Timeline } from '../../kv/core/model/starts.js';
+import { divergence, type OriginTimeline } from '../../kv/core/model/starts.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
 import type { Position, Row } from '../engine.js';
@@ -29,7 +29,7 @@ export class Recovery {
   readonly #core: Core;
   readonly #view: HubView;
   readonly #lacking: ReadonlySet<Origin>;
-  readonly #timelines: ReadonlyMap<Origin, Timeline>;
+  readonly #timelines: ReadonlyMap<Origin, OriginTimeline>;
   readonly #news: ReadonlyMap<Origin, string>;
   readonly #forks: number;
   readonly #claimed: NonNullable<Recovered['claimed']>;
@@ -129,7 +129,7 @@ export class Recovery {
   }
 
   /** The timelines of the writes in these states that have reached the hub since the view. */
-  #laterTimelines(states: readonly State[]): ReadonlyMap<Origin, Timeline> {
+  #laterTimelines(states: readonly State[]): ReadonlyMap<Origin, OriginTimeline> {
     const view = this.#view;
     const later = new VersionVector();
     for (const stamp of states.flatMap(stampsOf)) {

@@ -3,7 +3,7 @@ import type { Origin } from '../../base/ids.js';
 import { trailBytesOf } from '../../kv/core/keys/trail.js';
 import { VersionVector } from '../../kv/core/model/version-vector.js';
 import type { Core } from '../../kv/driver/watch-handler.js';
-import type { Feed, Walked } from '../../kv/feed/feed.js';
+import type { ChangeFeed, Walked } from '../../kv/feed/feed.js';
 import type { Position, Report, Row } from '../engine.js';
 import { unwrapped, unwrappedKeyOf } from '../held-rows.js';
 import { MESSAGE_ROWS_MAX, PAGE_BYTES_MAX, PAGE_ROWS_MAX, TRAIL_BYTES_MAX } from '../limits.js';
@@ -73,7 +73,7 @@ export class Sender {
   /** The rejection whose writes this sender removes from the rows; null if there is none, or it cannot. */
   readonly #clears: string | null;
   readonly #states: KeyStates;
-  readonly #feed: Feed;
+  readonly #feed: ChangeFeed;
   readonly #walk: KeyWalk;
   /** The deletes whose tombstones the hub does not need. */
   readonly #known: VersionVector;
@@ -162,10 +162,10 @@ export class Sender {
       if (!isIntact) return { kind: 'ended' };
     }
     const taken = this.#take(view);
-    const isWhole = isLive && taken.length === this.#pending.size && this.#feed.waiting === 0;
-    if (isWhole) this.#unwalked = 0;
+    const takesAll = isLive && taken.length === this.#pending.size && this.#feed.waiting === 0;
+    if (takesAll) this.#unwalked = 0;
     const complete = this.#complete();
-    if (taken.length === 0 && !isWhole) return { kind: 'more' };
+    if (taken.length === 0 && !takesAll) return { kind: 'more' };
     // Writes to keys that are not sent produce no row. The cursor must cover them, or other replicas would take over.
     if (taken.length === 0 && !this.#hasToMove(view, complete)) return { kind: 'idle' };
     const drops = new DroppedRanges(store);
@@ -175,7 +175,7 @@ export class Sender {
     // The hub must never have a write that a crash of this replica could undo.
     await store.settle();
     if (!this.#isCurrent) return { kind: 'ended' };
-    const endsBacklog = isWhole && sent.length === taken.length;
+    const endsBacklog = takesAll && sent.length === taken.length;
     return this.#send(view, page, sent, endsBacklog ? complete : null);
   }
 

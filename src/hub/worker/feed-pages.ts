@@ -4,11 +4,11 @@ import type { Message, Replies, Request } from '../protocol.js';
 
 export type FeedEngine = Pick<Engine, 'feed' | 'entriesOf' | 'hasLost'>;
 
-type FeedRequest = Request & { readonly call: 'feed' };
-type FeedReply = Message<Replies['feed']>;
+type HubFeedRequest = Request & { readonly call: 'feed' };
+type HubFeedReply = Message<Replies['feed']>;
 
 /** Answers a call of `feed`. A long page joins the answers that successive calls would get. */
-export async function feedPage(engine: FeedEngine, request: FeedRequest): Promise<FeedReply> {
+export async function feedPage(engine: FeedEngine, request: HubFeedRequest): Promise<HubFeedReply> {
   let page = await enginePage(engine, request);
   for (let added = page; request.bytesMax > PAGE_BYTES_MAX; page = joined(page, added)) {
     const bytesMax = request.bytesMax - page.rows.reduce((sum, row) => sum + sizeOfRow(row), 0);
@@ -21,7 +21,7 @@ export async function feedPage(engine: FeedEngine, request: FeedRequest): Promis
   return page;
 }
 
-function joined(first: FeedReply, { head, rows }: FeedReply): FeedReply {
+function joined(first: HubFeedReply, { head, rows }: HubFeedReply): HubFeedReply {
   const needs = new Map(first.head.needs);
   for (const [feed, seq] of head.needs ?? []) needs.set(feed, Math.max(seq, needs.get(feed) ?? 0));
   const overridden = [...(first.head.overridden ?? []), ...(head.overridden ?? []).map((i) => i + first.rows.length)];
@@ -35,8 +35,8 @@ function joined(first: FeedReply, { head, rows }: FeedReply): FeedReply {
 /** Reads the next entries of a feed. Each gets the value that its key has in all the site's feeds together. */
 async function enginePage(
   engine: FeedEngine,
-  { feed, feeds = [feed], after, bytesMax }: FeedRequest,
-): Promise<FeedReply> {
+  { feed, feeds = [feed], after, bytesMax }: HubFeedRequest,
+): Promise<HubFeedReply> {
   const page = await engine.feed(feed, after);
   const { own, columns } = await lookUp(engine, feed, feeds, fitting(page, bytesMax));
   // The last feed with a put decides a key. Otherwise an old delete in one feed would erase the value of another.

@@ -15,7 +15,7 @@ const ASKED_NAMED_MAX = 256;
 type Neighbour = Pick<Link<never>, 'isNotified' | 'isCovered' | 'notify'> & {
   readonly pulls: Pick<Pulls<never>, 'announce'>;
 };
-type NoticeSource = Pick<Replica<never, never>, 'terms' | 'origin' | 'nextNews'>;
+type UpdateSource = Pick<Replica<never, never>, 'terms' | 'origin' | 'nextNews'>;
 
 /** A neighbour that notifies others. */
 interface NotifyingNeighbour {
@@ -83,7 +83,7 @@ export class DuplicateSuppression {
 
   /** See `LinkSteps.nextNews`. `surveys` are piggybacked. */
   nextNews(
-    replica: NoticeSource,
+    replica: UpdateSource,
     to: ReplicaId,
     known: VersionVector,
     named: readonly ReplicaId[],

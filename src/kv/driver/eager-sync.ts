@@ -9,7 +9,7 @@ import type { Compactor } from './compactor.js';
 import { Delegation } from './delegation.js';
 import { DuplicateSuppression } from './duplicate-suppression.js';
 import type { Link } from './link/link.js';
-import { NoticePacer } from './notice-pacer.js';
+import { UpdatePacer } from './notice-pacer.js';
 import { isEager, REPORT_HOPS } from './settings.js';
 import type { StepContext } from './step-context.js';
 import type { SurveyHandler } from './survey-handler.js';
@@ -29,7 +29,7 @@ interface EagerSyncParts extends StepContext {
  * neighbours announce, and asks them on behalf of a waiting caller. It starts none unless `isEager` holds.
  */
 export class EagerSync {
-  readonly pacer: NoticePacer;
+  readonly pacer: UpdatePacer;
   readonly delegation: Delegation;
   readonly #parts: EagerSyncParts;
   readonly #duplicates: DuplicateSuppression;
@@ -43,7 +43,7 @@ export class EagerSync {
     this.#parts = parts;
     this.#duplicates = new DuplicateSuppression(parts.links);
     this.delegation = new Delegation(parts, () => this.notify());
-    this.pacer = new NoticePacer({ ...parts, isNotifying: () => this.#isNotifying(), notify: () => this.notify() });
+    this.pacer = new UpdatePacer({ ...parts, isNotifying: () => this.#isNotifying(), notify: () => this.notify() });
   }
 
   close(): void {

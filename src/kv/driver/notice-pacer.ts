@@ -13,7 +13,7 @@ const BACKOFF_FACTOR = 64;
 /** There are no pauses while callers wait for replication at least once in this multiple of `unpacedWrites`. */
 const AWAITED_FACTOR = 32;
 
-interface NoticePacerParts extends Pick<DriverContext, 'timers' | 'settings'> {
+interface UpdatePacerParts extends Pick<DriverContext, 'timers' | 'settings'> {
   /** True if no neighbour has answered its last notice yet. */
   isNotifying(): boolean;
   notify(): void;
@@ -27,8 +27,8 @@ interface NoticePacerParts extends Pick<DriverContext, 'timers' | 'settings'> {
  *
  * All links share one pause. Otherwise a neighbour would often be ahead of another, which would pull from both.
  */
-export class NoticePacer {
-  readonly #parts: NoticePacerParts;
+export class UpdatePacer {
+  readonly #parts: UpdatePacerParts;
   /** How many more writes may arrive during a notice before a pause begins. */
   #unpaced: number;
   /** Null outside a pause. */
@@ -38,7 +38,7 @@ export class NoticePacer {
   /** The number of writes since a caller last waited for replication. */
   #sinceAwaited = Number.POSITIVE_INFINITY;
 
-  constructor(parts: NoticePacerParts) {
+  constructor(parts: UpdatePacerParts) {
     this.#parts = parts;
     this.#unpaced = parts.settings.unpacedWrites;
   }

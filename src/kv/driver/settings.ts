@@ -4,7 +4,7 @@ export interface DriverSettings {
   readonly antiEntropyMs: number | null;
   /** False for purely periodic anti-entropy: the replica sends no update notices, and no event starts a pull. */
   readonly updateNotices: boolean;
-  /** The number of writes that arrive while update notices are in flight, before `NoticePacer` begins to pause. */
+  /** The number of writes that arrive while update notices are in flight, before `UpdatePacer` begins to pause. */
   readonly unpacedWrites: number;
   /** The interval of heartbeats, which replace most pulls of an idle link; null: a link pulls once a period. */
   readonly heartbeatMs: number | null;

@@ -124,7 +124,7 @@ export interface RecentChanges {
 type Extras = Pick<FeedPage, 'differing' | 'unchanged' | 'walked'>;
 
 /** Follows key prefixes of a replica. The cost of resuming depends only on the follower's own keys. */
-export class Feed {
+export class ChangeFeed {
   readonly request: FeedRequest;
   readonly #state: Claimed;
   readonly #recent: RecentChanges;
@@ -192,7 +192,7 @@ export class Feed {
 
   /**
    * Returns the next page of about `bytesMax`, which may be empty; null if there is nothing until `onChange`. Throws if
-   * the feed has failed, or ERR_PROCEDURE. A page may be sent only after `Feeds.settle`.
+   * the feed has failed, or ERR_PROCEDURE. A page may be sent only after `ChangeFeeds.settle`.
    */
   next(bytesMax: number, now: number): FeedPage | null {
     if (this.#failure !== null) throw this.#failure;

@@ -5,7 +5,7 @@ import { PrefixIndex } from '../../base/prefix-index.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import type { Replica } from '../core/replica/replica.js';
 import type { KvOperation } from '../machine/kv.js';
-import { Feed, type FeedRequest, type RecentChanges } from './feed.js';
+import { ChangeFeed, type FeedRequest, type RecentChanges } from './feed.js';
 
 /** The number of recently changed keys that are remembered for followers that reconnect. */
 const RECENT_KEYS_MAX = 16_384;
@@ -23,16 +23,16 @@ interface FeedsParts {
 }
 
 /** The feeds of a replica. A change wakes only the feeds of its key's prefixes, and an idle feed costs no time. */
-export class Feeds {
+export class ChangeFeeds {
   /** The replica's current core. Feeds fail when it is replaced. */
   core: Core;
   /** Calls `done` once the replica's own writes so far are durable. */
   readonly settle: (done: Done<void>) => void;
   readonly #parts: FeedsParts;
-  readonly #all = new Set<Feed>();
-  readonly #byPrefix = new PrefixIndex<Feed>();
-  readonly #due = new Set<Feed>();
-  readonly #awaitingClaims = new Set<Feed>();
+  readonly #all = new Set<ChangeFeed>();
+  readonly #byPrefix = new PrefixIndex<ChangeFeed>();
+  readonly #due = new Set<ChangeFeed>();
+  readonly #awaitingClaims = new Set<ChangeFeed>();
   /** Null until the first feed, so that a replica without followers pays nothing. */
   #recent: RecentKeys | null = null;
   #runs = 0;
@@ -48,7 +48,7 @@ export class Feeds {
   }
 
   /** Opens a feed. The caller checks the cursor first (`ClaimedState.coverageOf`), and closes the feed. */
-  follow(request: FeedRequest): Feed {
+  follow(request: FeedRequest): ChangeFeed {
     const outage = this.#parts.outage();
     if (outage !== null) throw outage;
     const { core } = this;
@@ -57,14 +57,16 @@ export class Feeds {
       core.reader.observe((key) => this.#changing(key));
     }
     const prefixes = request.wakePrefix === undefined ? request.prefixes : [...request.prefixes, request.wakePrefix];
-    const feed: Feed = new Feed(request, core.reader.claimed, this.#recent, () => this.#remove(feed, prefixes));
+    const feed: ChangeFeed = new ChangeFeed(request, core.reader.claimed, this.#recent, () =>
+      this.#remove(feed, prefixes),
+    );
     this.#all.add(feed);
     for (const prefix of prefixes) this.#byPrefix.add(prefix, feed);
     return feed;
   }
 
-  /** The feed's next page, as `Feed.next` returns it. */
-  next(feed: Feed, bytesMax: number): ReturnType<Feed['next']> {
+  /** The feed's next page, as `ChangeFeed.next` returns it. */
+  next(feed: ChangeFeed, bytesMax: number): ReturnType<ChangeFeed['next']> {
     const outage = this.#parts.outage();
     if (outage !== null) throw outage;
     const page = feed.next(bytesMax, this.#parts.clock.now());
@@ -74,7 +76,7 @@ export class Feeds {
   }
 
   /** Has the feed report these keys after the next claim. It is for a follower that reads values itself. */
-  awaitClaims(feed: Feed, keys: readonly string[]): void {
+  awaitClaims(feed: ChangeFeed, keys: readonly string[]): void {
     for (const key of keys) feed.unclaimed(key);
     this.#awaitingClaims.add(feed);
   }
@@ -144,12 +146,12 @@ export class Feeds {
     this.#byPrefix.forEachMatch(key, this.#noteChange);
   }
 
-  readonly #noteChange = (feed: Feed, key: string): void => {
+  readonly #noteChange = (feed: ChangeFeed, key: string): void => {
     feed.changing(key);
     this.#due.add(feed);
   };
 
-  #remove(feed: Feed, prefixes: readonly string[]): void {
+  #remove(feed: ChangeFeed, prefixes: readonly string[]): void {
     if (!this.#all.delete(feed)) return;
     this.#due.delete(feed);
     this.#awaitingClaims.delete(feed);

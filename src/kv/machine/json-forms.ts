@@ -52,13 +52,13 @@ export function completed(patch: string, { edited, whole = [] }: Form, current: 
     if (!isObjectText(own)) return own;
     if (!isObjectText(there)) return joinedPatch(form, own);
 
-    const isWhole = isInWhole || whole.includes(pointerOf(path));
+    const isUnit = isInWhole || whole.includes(pointerOf(path));
     const members = membersIn(own);
     const ofForm = membersIn(form);
     const present = membersIn(there);
-    const others = isWhole ? [...present.keys()].filter((name) => !members.has(name) && !ofForm.has(name)) : [];
+    const others = isUnit ? [...present.keys()].filter((name) => !members.has(name) && !ofForm.has(name)) : [];
     const fitted = [...members].map(
-      ([name, it]): Member => [name, completedAt([...path, name], it, ofForm.get(name), present.get(name), isWhole)],
+      ([name, it]): Member => [name, completedAt([...path, name], it, ofForm.get(name), present.get(name), isUnit)],
     );
     return objectOf([...fitted, ...others.map((name): Member => [name, 'null'])]) ?? own;
   };

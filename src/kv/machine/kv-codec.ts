@@ -280,9 +280,9 @@ function mergeFrom(body: Uint8Array, start: number): Extract<KvOperation, { kind
     expects = body.slice(at, at + length);
     at += length;
   }
-  const isWhole = expectation !== undefined && expectation <= EXPECTS_VALUE && at <= body.length;
+  const isWellFormed = expectation !== undefined && expectation <= EXPECTS_VALUE && at <= body.length;
   const isKnown = expectation !== EXPECTS_VALUE || expects !== null;
-  if (!isWhole || !isKnown || !isProcedureName(procedure))
+  if (!isWellFormed || !isKnown || !isProcedureName(procedure))
     throw new RangeError('the merge is truncated or has an invalid procedure name');
   // Copies the value: the operation keeps it beside its own body, and must not keep a frame in memory.
   return { kind: 'merge', ...nameFromDisk(procedure), expects, value: body.slice(at) };

@@ -6,7 +6,7 @@ import type { ReadStep, StampedWrite } from './operation.js';
 import { ReadBounds } from './read-bounds.js';
 import type { Recording } from './recording.js';
 import type { Excuse, Findings } from './report.js';
-import type { Timeline } from './timeline.js';
+import type { KeyReplay } from './timeline.js';
 
 /** The limits of the search for one read: the writes beyond its vector, the replayed writes, and the excuses tried. */
 const UNCOVERED_MAX = 500;
@@ -24,14 +24,14 @@ type Run = readonly StampedWrite[];
  */
 export class ChangedReads {
   readonly #key: string;
-  readonly #timeline: Timeline | null;
+  readonly #timeline: KeyReplay | null;
   readonly #recording: Recording;
   readonly #excuses: Excuses;
   readonly #findings: Findings;
   #bounds: ReadBounds | null = null;
 
   /** `timeline` is null if the position or the effect of some write is unknown. */
-  constructor(key: string, timeline: Timeline | null, recording: Recording, excuses: Excuses, findings: Findings) {
+  constructor(key: string, timeline: KeyReplay | null, recording: Recording, excuses: Excuses, findings: Findings) {
     this.#key = key;
     this.#timeline = timeline;
     this.#recording = recording;
@@ -62,12 +62,12 @@ export class ChangedReads {
     report(read.seen === null ? 'no such value' : value === null ? 'nothing' : quoted(value), verdict);
   }
 
-  #isShown({ found, value, asOf }: ReadStep, timeline: Timeline): boolean {
+  #isShown({ found, value, asOf }: ReadStep, timeline: KeyReplay): boolean {
     return (found === null || timeline.holds(found)) && mayShow(timeline.foldOf(this.#key), value, asOf);
   }
 
   /** Tries each set of writes that the replica may have held. Null: none explains or excuses the read. */
-  #search(read: ReadStep, timeline: Timeline): 'explained' | 'unknown' | Excuse | null {
+  #search(read: ReadStep, timeline: KeyReplay): 'explained' | 'unknown' | Excuse | null {
     const runs = this.#runsBeyond(read, timeline);
     if (runs === null) return 'unknown';
     const limit = timeline.steps + STEPS_MAX;
@@ -91,7 +91,7 @@ export class ChangedReads {
   }
 
   /** True if a documented limit may apply to the key, with all writes of the runs or with none. */
-  #isTouched({ keys, holds }: Timeline, runs: readonly Run[], at: number): boolean {
+  #isTouched({ keys, holds }: KeyReplay, runs: readonly Run[], at: number): boolean {
     const beyond = new Set(runs.flat());
     const extremes = [
       (it: StampedWrite) => holds(it) || beyond.has(it),
@@ -101,7 +101,7 @@ export class ChangedReads {
   }
 
   /** Returns the writes beyond the vector of the read that it may show; null if there are too many. */
-  #runsBeyond({ seen, found, end }: ReadStep, timeline: Timeline): readonly Run[] | null {
+  #runsBeyond({ seen, found, end }: ReadStep, timeline: KeyReplay): readonly Run[] | null {
     const limit = seen === null ? UNCOVERED_WITHOUT_VECTOR_MAX : UNCOVERED_MAX;
     // A read has the stamp of the last write that changed the value.
     const mayCount = (write: StampedWrite): boolean =>
@@ -119,7 +119,7 @@ export class ChangedReads {
 }
 
 /** Makes the timeline hold each combination of prefixes of the runs in turn, and releases them all at the end. */
-function* prefixesOf([run, ...others]: readonly Run[], timeline: Timeline): Generator<void> {
+function* prefixesOf([run, ...others]: readonly Run[], timeline: KeyReplay): Generator<void> {
   if (run === undefined) return yield;
   try {
     yield* prefixesOf(others, timeline);

@@ -10,7 +10,7 @@ import { PresumedExcuses } from './presumed-excuses.js';
 import type { KeyRecord, Recording } from './recording.js';
 import type { Excuse, Findings } from './report.js';
 import { describeState, type State } from './state.js';
-import { Timeline } from './timeline.js';
+import { KeyReplay } from './timeline.js';
 
 /**
  * Checks that each read-modify-write operation is applied once, at its position (invariants 6 and 7): a state or read shows for
@@ -38,7 +38,7 @@ export function checkChanges(recording: Recording, stamps: PossibleStamps, excus
   for (const [key, ofKey] of reads) {
     if (ofKey.length === 0) continue;
     const writes = checks.get(key)?.writes ?? groups.find(({ keys }) => keys.has(key))?.stampedWrites;
-    const timeline = writes === undefined || hasUnknownExpiry(writes) ? null : new Timeline(writes, recording);
+    const timeline = writes === undefined || hasUnknownExpiry(writes) ? null : new KeyReplay(writes, recording);
     new ChangedReads(key, timeline, recording, excuses, findings).check(ofKey);
   }
 }

@@ -70,9 +70,9 @@ class Oracle {
 
   checkState(state: State): void {
     const store = new Map(state.store.map((stamped) => [stamped.key, stamped]));
-    const isWhole = (origin: Origin): boolean => state.final && this.#stamps.areMovedKept(origin);
+    const keepsAll = (origin: Origin): boolean => state.final && this.#stamps.areMovedKept(origin);
     const seen = this.#recording.origins.all.map((it) =>
-      isWhole(it) ? Number.POSITIVE_INFINITY : (state.seen[it.index] ?? 0),
+      keepsAll(it) ? Number.POSITIVE_INFINITY : (state.seen[it.index] ?? 0),
     );
     const when = { by: state.at, asOf: state.asOf[1] };
     for (const key of this.#runs.keys()) {

@@ -14,7 +14,7 @@ interface Applied {
  * The writes on one key, or on keys whose merges read each other, of which a changing subset is applied in order. A
  * change replays only the writes after it, so successive reads of a replica do not each replay the whole history.
  */
-export class Timeline {
+export class KeyReplay {
   readonly keys: ReadonlySet<string>;
   /** The number of positions that were replayed so far. */
   steps = 0;

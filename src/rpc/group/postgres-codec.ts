@@ -17,9 +17,9 @@ const walPosition: Codec<Position> = recordOf<Position>('WalPosition', {
   lsn: required(2, time),
 });
 
-type Archive = NonNullable<MemberState['archive']>;
+type WalArchive = NonNullable<MemberState['archive']>;
 
-const walArchive: Codec<Archive> = recordOf<Archive>('WalArchive', {
+const walArchive: Codec<WalArchive> = recordOf<WalArchive>('WalArchive', {
   waiting: required(1, time),
   isFailing: required(2, bool),
 });

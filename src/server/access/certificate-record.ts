@@ -1,7 +1,7 @@
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import type { Chain } from '../../net/tls/chain.js';
 import { readPem } from '../../net/tls/pem.js';
-import { isWhole, keyOf, partsOfValue, RESERVED } from './record.js';
+import { isWholeNumber, keyOf, partsOfValue, RESERVED } from './record.js';
 import { isSignedBy, signText } from './signature.js';
 
 /*
@@ -67,7 +67,7 @@ function parsed(text: string): CertificateRecord | null {
     const { kind, cluster, name, version, chain, replaces } = JSON.parse(text) as Readonly<Record<string, unknown>>;
     const isRecord =
       kind === KIND && typeof cluster === 'string' && typeof name === 'string' && typeof chain === 'string';
-    return isRecord && isWhole(version)
+    return isRecord && isWholeNumber(version)
       ? { cluster, name, version, chain, ...(Array.isArray(replaces) && { replaces }) }
       : null;
   } catch {

@@ -116,9 +116,9 @@ export function readRecord(text: string): AccessRecord | null {
     typeof cluster === 'string' &&
     (kind === 'user' || kind === 'replica') &&
     typeof name === 'string' &&
-    isWhole(version) &&
+    isWholeNumber(version) &&
     (token === null || typeof token === 'string') &&
-    (expires === null || isWhole(expires)) &&
+    (expires === null || isWholeNumber(expires)) &&
     (note === null || typeof note === 'string') &&
     [read, write, replicate, admin, ...exact.map(([, names]) => names)].every(areTexts);
   if (!isRecord) return null;
@@ -127,11 +127,11 @@ export function readRecord(text: string): AccessRecord | null {
   const record = { cluster, kind, name, version, grants, token, expires, note } as const;
   const { removals, setAt } = fields as Partial<AccessRecord>;
   if (removals === undefined && setAt === undefined) return record;
-  const isValid = areTexts(removals) && FIELDS.every((it) => isWhole(setAt?.[it]));
+  const isValid = areTexts(removals) && FIELDS.every((it) => isWholeNumber(setAt?.[it]));
   return isValid && setAt !== undefined ? { ...record, removals, setAt } : null;
 }
 
-export function isWhole(value: unknown): value is number {
+export function isWholeNumber(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 

@@ -7,7 +7,7 @@ import { isPem, keyFileOf } from '../../net/tls/credentials.js';
 import { statsOf } from '../../net/tls/folder.js';
 import { readLimited } from '../../net/tls/limited-file.js';
 import type { TlsOptions } from '../../net/tls/options.js';
-import { isWhole, keyOf, partsOfValue } from './record.js';
+import { isWholeNumber, keyOf, partsOfValue } from './record.js';
 
 /*
  * A replica with an empty or restored store knows no later revocation, and a stolen machine may be the first to call it.
@@ -80,7 +80,7 @@ function recordsIn(source: string): SignedRecords {
 function keyOfValue(value: Uint8Array): string | null {
   try {
     const { kind, name, version } = JSON.parse(partsOfValue(value)?.text ?? '');
-    const isRecord = typeof kind === 'string' && typeof name === 'string' && isWhole(version);
+    const isRecord = typeof kind === 'string' && typeof name === 'string' && isWholeNumber(version);
     return isRecord ? keyOf({ kind, name, version }, value) : null;
   } catch {
     return null;

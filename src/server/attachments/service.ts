@@ -6,7 +6,7 @@ import { isContent } from '../../attachments/reference.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
-import { Archive } from '../../kv/core/bases/archive.js';
+import { KeyArchive } from '../../kv/core/bases/archive.js';
 import type * as messages from '../../kv/core/messages/attachment.js';
 import type { Answering, AttachmentCallName } from '../../kv/core/messages/calls.js';
 import type { FlushedStorage } from '../../kv/core/ports/storage.js';
@@ -76,7 +76,7 @@ export class AttachmentService {
     const { store, storage, driver, graceMs } = parts;
     this.#parts = parts;
     this.store = store;
-    this.#keys = new Archive(storage, kvMachine);
+    this.#keys = new KeyArchive(storage, kvMachine);
     this.#unsent = new UnsentContent(store, parts.steady, (name) => this.isReferenced(name));
     this.#replicator = new Replicator({
       ...parts,

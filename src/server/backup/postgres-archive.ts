@@ -17,7 +17,7 @@ const TEXT_BYTES_MAX = 1024 * 1024;
 /** These describe the server that was backed up, and would keep the restored one from being adopted. */
 const SKIPPED = ['standby.signal', 'recovery.signal', 'postmaster.pid', MAP];
 
-export interface ArchiveContents {
+export interface WalArchiveContents {
   /** The major version of PostgreSQL. */
   readonly version: number;
   /** The tablespaces outside the data directory. */
@@ -25,7 +25,7 @@ export interface ArchiveContents {
 }
 
 /** Checks that an archive has what a recovery needs. Rejects with a `TarError`. */
-export async function checkArchive(chunks: AsyncIterable<Uint8Array>): Promise<ArchiveContents> {
+export async function checkArchive(chunks: AsyncIterable<Uint8Array>): Promise<WalArchiveContents> {
   const texts = new Map<string, string>();
   const segments = new Set<number>();
   const folders = new Map<string, string>();

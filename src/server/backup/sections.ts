@@ -7,7 +7,7 @@ import { SNAPSHOT_BYTES_MAX } from '../../group/host/group-log.js';
 import { databaseNameError } from '../../group/machine/database-name.js';
 import { GroupState } from '../../group/machine/group-state.js';
 import { ELECTION_POLICIES, type OrderName } from '../../group/raft/election-policy.js';
-import { type ArchiveContents, checkArchive } from './postgres-archive.js';
+import { checkArchive, type WalArchiveContents } from './postgres-archive.js';
 import { hasPrimaryRecord } from './primary-record.js';
 import { TarError } from './tar.js';
 
@@ -68,7 +68,7 @@ export interface BackedUpGroup extends GroupManifest {
   /** By database name. Each section is an SQLite file. */
   readonly databases: ReadonlyMap<string, Section>;
   /** PostgreSQL's data; null if the backup has none. */
-  readonly baseBackup: (ArchiveContents & { readonly section: Section }) | null;
+  readonly baseBackup: (WalArchiveContents & { readonly section: Section }) | null;
 }
 
 /** Decodes the group in a checked bundle; null if it has none. Rejects with ERR_BUNDLE if a section is unusable. */

@@ -9,7 +9,7 @@ import { isReservedKey } from '../../base/reserved-keys.js';
 import type { StateMachine } from '../../base/state-machine.js';
 import type { Clock } from '../../base/time.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
-import type { Feeds } from '../../kv/feed/feeds.js';
+import type { ChangeFeeds } from '../../kv/feed/feeds.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { dismissed } from '../../kv/machine/kv-conflicts.js';
 import type { DecodedValue, ProposedChange, ValidateWrite } from './api.js';
@@ -20,7 +20,7 @@ import type { WebGrant } from './http.js';
 export type Validator = (parts: readonly BatchPart<KvOperation>[], grant: WebGrant, done: Done<void>) => void;
 
 interface Parts {
-  readonly feeds: Feeds;
+  readonly feeds: ChangeFeeds;
   readonly machine: StateMachine<KvOperation, Uint8Array>;
   readonly clock: Clock;
   readonly log: Log;

@@ -155,7 +155,7 @@ test('records are parsed however the stream is chunked', () => {
       const splitter = new RecordSplitter(6);
       const pieces = [stream.subarray(0, cut), stream.subarray(cut, next), stream.subarray(next)];
       const found = pieces.flatMap((piece) => [...splitter.split(piece)]);
-      expect(found.map(({ bytes, isWhole }) => [String(bytes), isWhole])).toEqual([
+      expect(found.map(({ bytes, isUntruncated }) => [String(bytes), isUntruncated])).toEqual([
         ['abcd', true],
         ['', true],
         ['efghij', false],

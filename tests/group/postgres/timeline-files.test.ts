@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { formatLsn } from '../../../src/group/postgres/failover/timeline.js';
-import { TimelineFiles } from '../../../src/group/postgres/server/timeline-files.js';
+import { WalTimelineFiles } from '../../../src/group/postgres/server/timeline-files.js';
 
 const SEGMENT_BYTES = 2 ** 20;
 const START = 2 ** 32 + 7 * SEGMENT_BYTES;
@@ -36,7 +36,7 @@ function afterTrim({ first, fork = FORK, replayed = 4, hasParent = true }) {
   writeFileSync(join(wal, '00000009.history'), `1\t0/3000000\tpromotion\n4\t${formatLsn(START + fork)}\tpromotion\n`);
   writeFileSync(join(wal, FIRST), first);
   if (hasParent) writeFileSync(join(wal, PARENT), upTo(fork));
-  new TimelineFiles({ data }).trimUnreached(replayed);
+  new WalTimelineFiles({ data }).trimUnreached(replayed);
   return readdirSync(wal).sort();
 }
 
@@ -55,7 +55,7 @@ test.for([
   mkdirSync(join(data, 'pg_wal'));
   new Uint32Array(bytes.buffer)[(SEGMENT_BYTES - room) / 4] = length;
   writeFileSync(join(data, 'pg_wal', PARENT), bytes);
-  const [files, position] = [new TimelineFiles({ data }), { timeline: 4, lsn: START + SEGMENT_BYTES - room }];
+  const [files, position] = [new WalTimelineFiles({ data }), { timeline: 4, lsn: START + SEGMENT_BYTES - room }];
   expect(files.isTornAt(position)).toBe(isTorn);
   const received = [0, length - 1, length + 1_000];
   expect(received.map((more) => files.hasGapAt(position, position.lsn + more))).toEqual([false, false, true]);

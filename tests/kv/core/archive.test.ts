@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ARCHIVE_KEYS } from '../../../src/base/limits.js';
-import { Archive } from '../../../src/kv/core/bases/archive.js';
+import { KeyArchive } from '../../../src/kv/core/bases/archive.js';
 import type { CoreLimits } from '../../../src/kv/core/model/limits.js';
 import { nameStamp } from '../../../src/kv/core/model/write.js';
 import { kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
@@ -139,7 +139,7 @@ describe('tombstones', () => {
 });
 
 test('a dropped tombstone counts as forgotten with the later operations that it stands for', () => {
-  const archive = new Archive(new MemoryStorage(kvOperationCodec), kvMachine);
+  const archive = new KeyArchive(new MemoryStorage(kvOperationCodec), kvMachine);
   const deleted = { origin: 'a#1', acceptTime: 5, client: 'c', clientTime: 1 };
   const summary = { anchor: deleted, shares: [{ origin: 'b#1', acceptTime: 9 }], opaqueUpTo: 0 };
   archive.bury('k', { ...deleted, key: 'k', operation: DELETE, summary });

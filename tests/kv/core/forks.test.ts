@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { decodeStarts, divergence, encodeStarts } from '../../../src/kv/core/model/starts.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
-import { Feed } from '../../../src/kv/feed/feed.js';
+import { ChangeFeed } from '../../../src/kv/feed/feed.js';
 import { conflictsOf } from './replicas.js';
 import { DAY, DELETE, increment, MINUTE, put, Site, Sites } from './sites.js';
 
@@ -180,7 +180,7 @@ test('a step of the wall clock begins a run, since a virtual machine may have re
 /** The keys that a feed reports after a cursor, and the next cursor. */
 function followed({ replica, now }, cursor) {
   const recent = { position: () => [0, 0], since: () => null };
-  const feed = new Feed({ prefixes: ['order/'], cursor }, replica.reader.claimed, recent, () => undefined);
+  const feed = new ChangeFeed({ prefixes: ['order/'], cursor }, replica.reader.claimed, recent, () => undefined);
   const keys = [];
   for (;;) {
     const page = feed.next(1_000_000, now);

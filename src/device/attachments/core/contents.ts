@@ -3,15 +3,15 @@ import { type Done, succeed } from '../../../base/outcome.js';
 import { runTask, type Task, until } from '../../../base/task.js';
 import type { Budget, Use } from './budget.js';
 import { Cache } from './cache.js';
-import { type Entry, evicted, Ledger, type LedgerNotice, pinOf } from './ledger.js';
+import { type Entry, evicted, Ledger, type LedgerEvent, pinOf } from './ledger.js';
 import { type BlobPort, blockOf, encoded, entryOf, type Held, type Pin, UPLOADS } from './records.js';
 import { Uploader, type UploaderParts } from './uploader.js';
 
 const DISCARDED_MAX = 10_000;
 
 /** What tabs tell each other about content. Tabs of different versions meet here, so kinds may be added, but not changed. */
-export type ContentNotice =
-  | LedgerNotice
+export type ContentEvent =
+  | LedgerEvent
   | { readonly kind: 'progress'; readonly id: string; readonly bytes: number }
   | { readonly kind: 'error'; readonly error: Pick<BaristaError, 'code' | 'message' | 'advice'> | null }
   /** The user has discarded an upload. */
@@ -26,7 +26,7 @@ export interface ContentsParts extends Omit<UploaderParts, 'ledger' | 'progresse
   /** Something has changed, perhaps about one entry. */
   changed(id?: string): void;
   /** Sends a notice to the other tabs. */
-  tell(notice: ContentNotice): void;
+  tell(notice: ContentEvent): void;
 }
 
 /** The content on a device, without I/O of its own. Each tab has one, on a shared storage. */
@@ -107,7 +107,7 @@ export class Contents {
     if (isUploader) this.#share({ kind: 'reload' });
   }
 
-  receive(notice: ContentNotice): void {
+  receive(notice: ContentEvent): void {
     const { ledger } = this;
     if (notice.kind === 'entry' || notice.kind === 'pin') ledger.receive(notice);
     else if (notice.kind === 'discarded') {
@@ -193,7 +193,7 @@ export class Contents {
     return budget.write((done) => blobs.put(name, bytes, isDurable, done), use);
   }
 
-  #share(notice: ContentNotice): void {
+  #share(notice: ContentEvent): void {
     this.#parts.tell(notice);
     this.receive(notice);
   }

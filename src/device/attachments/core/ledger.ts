@@ -20,7 +20,7 @@ export interface Entry extends Held {
 }
 
 /** A change that one tab reports to the others. It carries the record, which a full storage may not have taken. */
-export type LedgerNotice =
+export type LedgerEvent =
   | { readonly kind: 'entry'; readonly id: string; readonly entry: Entry | null }
   | { readonly kind: 'pin'; readonly key: string; readonly hash: string | null };
 
@@ -35,7 +35,7 @@ export class Ledger {
   /** The pinned hash of each key. */
   readonly pins = new Map<string, string>();
   readonly #blobs: BlobPort;
-  readonly #tell: (notice: LedgerNotice) => void;
+  readonly #tell: (notice: LedgerEvent) => void;
   readonly #listeners: Listener[] = [];
   readonly #byKey = new Index();
   readonly #byHash = new Index();
@@ -45,7 +45,7 @@ export class Ledger {
   /** For each load in progress, the IDs and pin names for which memory is newer. */
   readonly #loads = new Set<Set<string>>();
 
-  constructor(blobs: BlobPort, tell: (notice: LedgerNotice) => void) {
+  constructor(blobs: BlobPort, tell: (notice: LedgerEvent) => void) {
     this.#blobs = blobs;
     this.#tell = tell;
   }
@@ -100,14 +100,14 @@ export class Ledger {
   }
 
   /** Applies a change that is in the storage already, or never will be. */
-  receive(notice: LedgerNotice): void {
+  receive(notice: LedgerEvent): void {
     for (const newer of this.#loads) newer.add(nameOf(notice));
     if (notice.kind === 'pin') this.#setPin(notice.key, notice.hash);
     else this.#set(notice.id, notice.entry ?? undefined, true);
   }
 
   /** Like `receive`, for a change that this tab has stored. */
-  announce(notice: LedgerNotice): void {
+  announce(notice: LedgerEvent): void {
     this.receive(notice);
     this.#tell(notice);
   }
@@ -149,7 +149,7 @@ export class Ledger {
     return (yield* until<readonly Uint8Array[]>((done) => this.#blobs.list(blockOf(held, index), done)))[0];
   }
 
-  #write(notice: LedgerNotice, store: (done: Done<void>) => void, done: Done<void>): void {
+  #write(notice: LedgerEvent, store: (done: Done<void>) => void, done: Done<void>): void {
     const name = nameOf(notice);
     this.#writing.set(name, (this.#writing.get(name) ?? 0) + 1);
     store((outcome) => {
@@ -204,7 +204,7 @@ export class Ledger {
 }
 
 /** The notice that the blocks of cached content are gone. */
-export function evicted(held: Held, at: number): LedgerNotice {
+export function evicted(held: Held, at: number): LedgerEvent {
   const entry = held.stage === undefined ? null : { ...held, at, isEvicted: true, isQueued: false };
   return { kind: 'entry', id: held.id, entry };
 }
@@ -213,7 +213,7 @@ export function pinOf(key: string): string {
   return `${PINS}${encodeURIComponent(key)}/`;
 }
 
-function nameOf(notice: LedgerNotice): string {
+function nameOf(notice: LedgerEvent): string {
   return notice.kind === 'pin' ? pinOf(notice.key) : notice.id;
 }
 

@@ -2,7 +2,7 @@ import { existsSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import type { MemberState } from '../failover/ports.js';
 import type { Row } from './control-connection.js';
-import type { TimelineFiles } from './timeline-files.js';
+import type { WalTimelineFiles } from './timeline-files.js';
 
 /** An archiver that has work, and finishes no file for this many seconds, is reported. */
 const STALLED_SECONDS = 60;
@@ -15,13 +15,13 @@ export const ARCHIVE_QUERY = `select current_setting('archive_mode') = 'always' 
   from pg_stat_archiver left join pg_ls_archive_statusdir() on name like '%.ready'`;
 
 /** Watches the WAL archiving of one run of the server, and keeps a failover from blocking it. */
-export class Archiver {
+export class WalArchiver {
   /** Undefined while the server does not archive. */
   health: MemberState['archive'];
   readonly #statuses: string;
-  readonly #timelines: TimelineFiles;
+  readonly #timelines: WalTimelineFiles;
 
-  constructor(data: string, timelines: TimelineFiles) {
+  constructor(data: string, timelines: WalTimelineFiles) {
     this.#statuses = join(data, 'pg_wal', 'archive_status');
     this.#timelines = timelines;
   }

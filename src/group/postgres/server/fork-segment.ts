@@ -5,7 +5,7 @@ import { flushFile } from '../../../disk/node/flush.js';
 import type { Upstream } from '../failover/ports.js';
 import { type Lsn, parseLsn } from '../failover/timeline.js';
 import type { ControlConnection } from './control-connection.js';
-import { segmentName, type TimelineFiles } from './timeline-files.js';
+import { segmentName, type WalTimelineFiles } from './timeline-files.js';
 import type { Workspace } from './workspace.js';
 
 /** The bytes that one query reads. Every segment size is a multiple. */
@@ -15,7 +15,7 @@ const FIRST_RECORD_BYTES = 256;
 
 export interface ForkParts {
   readonly workspace: Workspace;
-  readonly timelines: TimelineFiles;
+  readonly timelines: WalTimelineFiles;
   readonly primary: ControlConnection;
   /** True if the standby archives the WAL that it receives. */
   readonly archives: boolean;

@@ -4,7 +4,7 @@ import { BaristaError } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
 import { RETRIED_MS } from '../../host/symptoms.js';
 import { AccessReview } from './access-review.js';
-import { ARCHIVE_QUERY, type Archiver } from './archiver.js';
+import { ARCHIVE_QUERY, type WalArchiver } from './archiver.js';
 import { type Configuration, type Pinned, USER_FILES } from './configuration.js';
 import {
   ACTIVITY,
@@ -66,7 +66,7 @@ export interface InstanceParts {
   readonly workspace: Workspace;
   readonly configuration: Configuration;
   readonly linkedFiles: LinkedFiles;
-  readonly archiver: Archiver;
+  readonly archiver: WalArchiver;
   readonly hasDirectClients: boolean;
   readonly log: Log;
 }
@@ -90,7 +90,7 @@ export class Instance {
   /** The password of Barista's role at a primary, as PostgreSQL stores it; null if it needs none. */
   verifier: string | null = null;
   readonly postmaster: Postmaster;
-  readonly archiver: Archiver;
+  readonly archiver: WalArchiver;
   readonly #linkedFiles: LinkedFiles;
   /** The configuration of a connection to the server. */
   readonly address: ControlConfig;

@@ -14,7 +14,7 @@ import type { ReplayWatch } from './replay-watch.js';
 import type { ServerLog } from './server-log.js';
 import type { ServiceCheck } from './service-check.js';
 import type { RaisedLimits } from './standby-limits.js';
-import type { TimelineFiles } from './timeline-files.js';
+import type { WalTimelineFiles } from './timeline-files.js';
 import type { WalNeed } from './wal-need.js';
 import type { WalRetention } from './wal-retention.js';
 import type { WalSource } from './wal-source.js';
@@ -37,7 +37,7 @@ interface StandbyMonitorParts {
   readonly workspace: Workspace;
   readonly log: Log;
   readonly directory: DataDirectory;
-  readonly timelines: TimelineFiles;
+  readonly timelines: WalTimelineFiles;
   readonly source: WalSource;
   readonly rebuild: Rebuild;
   readonly serverLog: ServerLog;

@@ -11,7 +11,7 @@ const SEGMENT = /^[0-9A-F]{24}$/;
  * The timeline history files in `pg_wal`. PostgreSQL promotes to the first timeline without a history file, and a standby
  * needs a file for every number below its primary's. So the numbers of epochs without a timeline get empty placeholders.
  */
-export class TimelineFiles {
+export class WalTimelineFiles {
   readonly #workspace: Workspace;
   readonly #folder: string;
 

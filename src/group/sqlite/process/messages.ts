@@ -195,9 +195,9 @@ export function encodeReport(report: Report): readonly Uint8Array[] {
 }
 
 /** Writes a report with the last part of its changes. */
-function writePart(writer: ByteWriter, report: Report, isWhole: boolean): void {
+function writePart(writer: ByteWriter, report: Report, isLastFrame: boolean): void {
   const { done, changes, commits, isTransaction, isLogLong = false, hasSessionState = false } = report;
-  writer.number(Number(isWhole) + 2 * Number(isTransaction) + 4 * Number(isLogLong) + 8 * Number(hasSessionState));
+  writer.number(Number(isLastFrame) + 2 * Number(isTransaction) + 4 * Number(isLogLong) + 8 * Number(hasSessionState));
   writer.number(commits);
   writer.number(done.length);
   for (const { id, answer, isPart = false } of done) {
@@ -209,9 +209,9 @@ function writePart(writer: ByteWriter, report: Report, isWhole: boolean): void {
   if (last !== undefined) writer.bytes(last);
 }
 
-/** A frame of a report. `isWhole`: it is the last one. */
+/** A frame of a report. `isLastFrame`: it is the last one. */
 export interface ReportPart extends Report {
-  readonly isWhole: boolean;
+  readonly isLastFrame: boolean;
 }
 
 export function decodeReport(bytes: Uint8Array): ReportPart {
@@ -224,7 +224,7 @@ export function decodeReport(bytes: Uint8Array): ReportPart {
     done,
     changes,
     commits,
-    isWhole: (flags & 1) !== 0,
+    isLastFrame: (flags & 1) !== 0,
     isTransaction: (flags & 2) !== 0,
     isLogLong: (flags & 4) !== 0,
     hasSessionState: (flags & 8) !== 0,

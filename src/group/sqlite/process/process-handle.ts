@@ -75,7 +75,7 @@ export function reportsTo(onReport: ProcessEvents['onReport']): (data: Buffer) =
     for (const message of frames.split(data)) {
       const part = decodeReport(message);
       changes.push(...part.changes);
-      if (part.isWhole) onReport({ ...part, changes: changes.splice(0) });
+      if (part.isLastFrame) onReport({ ...part, changes: changes.splice(0) });
     }
   };
 }

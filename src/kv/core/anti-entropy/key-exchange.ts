@@ -6,10 +6,10 @@ import type { ForkResolver } from '../forks/forks.js';
 import { freshOrigin } from '../forks/moves.js';
 import { rewriteBase } from '../forks/rewrite.js';
 import { stampsOf } from '../keys/summary.js';
-import type { Timelines } from '../log/timelines.js';
+import type { OriginTimelines } from '../log/timelines.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Fork } from '../messages/messages.js';
-import type { Timeline } from '../model/starts.js';
+import type { OriginTimeline } from '../model/starts.js';
 import { VersionVector } from '../model/version-vector.js';
 import type { AcceptStamp, Write } from '../model/write.js';
 import type { Trust } from '../restricted/trust.js';
@@ -41,7 +41,7 @@ export class KeyExchange<Op, Value> {
     this.#parts = parts;
   }
 
-  get timelines(): Pick<Timelines<Op>, 'forks' | 'timelineOf'> {
+  get timelines(): Pick<OriginTimelines<Op>, 'forks' | 'timelineOf'> {
     return this.#parts.log.timelines;
   }
 
@@ -113,7 +113,7 @@ export class KeyExchange<Op, Value> {
   }
 
   /** Begins a merge of the writes in these timelines, which must agree with the local ones. Peers compare them from now on. */
-  expect(timelines: ReadonlyMap<Origin, Timeline>): void {
+  expect(timelines: ReadonlyMap<Origin, OriginTimeline>): void {
     const { log, save } = this.#parts;
     for (const [origin, timeline] of timelines) log.timelines.extend(origin, timeline);
     save();
@@ -140,7 +140,7 @@ export class KeyExchange<Op, Value> {
    * Ends a merge of the writes in these timelines. Peers and watches read the bases only if they lack a compacted write,
    * so the replica claims one, of an origin that has no other use.
    */
-  publish(timelines: ReadonlyMap<Origin, Timeline>, now: number): void {
+  publish(timelines: ReadonlyMap<Origin, OriginTimeline>, now: number): void {
     const { self, log, clock, save } = this.#parts;
     for (const [origin, timeline] of timelines) log.formerStamps.raise(origin, timeline.reach);
     const marker = new VersionVector([[freshOrigin(self, 'merged'), clock.next(0, now) ?? clock.latest]]);

@@ -66,7 +66,7 @@ export function claimOrphans<Op, Value>(
   transfers.dropClaimed();
   // The sender may have omitted writes in favour of those that never arrived. The whole history omits none.
   const { awaited } = log.timelines;
-  if (awaited !== null && !log.options.isWhole) {
+  if (awaited !== null && !log.options.keepsHistory) {
     for (const [origin, upTo] of orphans.entries()) gaps.add({ origin, after: before.get(origin), upTo, awaited });
   }
   save();

@@ -4,7 +4,7 @@ import type { CoreLimits } from '../model/limits.js';
 import { firstItems } from '../model/sequences.js';
 import type { Write } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
-import type { Archive } from './archive.js';
+import type { KeyArchive } from './archive.js';
 import { buildBase, expiredBase, settledBase } from './bases.js';
 
 /** The part of the write log that the budget uses. */
@@ -12,7 +12,7 @@ interface TrailsLog<Op, Value> {
   readonly storage: Pick<ReplicaStorage<Op>, 'base' | 'history'>;
   readonly rules: KeyRules<Op, Value>;
   readonly limits: CoreLimits;
-  readonly archive: Archive<Op>;
+  readonly archive: KeyArchive<Op>;
   setBase(key: string, base: Write<Op> | null): void;
 }
 

@@ -2,7 +2,7 @@ import { deviceOfClient, MARK_KEYS } from '../../../base/device-id.js';
 import { type Field, type Fields, leavesOf, pathsAbove, pointerOf } from '../../../base/fields.js';
 import { hashText } from '../../../base/hash.js';
 import type { ClientId } from '../../../base/ids.js';
-import type { Archive } from '../bases/archive.js';
+import type { KeyArchive } from '../bases/archive.js';
 import type { ValueUnder } from '../keys/key-history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { type AcceptStamp, nameStamp } from '../model/write.js';
@@ -40,7 +40,7 @@ export type Entry = readonly [name: string, pointers: readonly string[]];
 export type Repeats = ReadonlyMap<string, Repeat>;
 
 interface RepeatsLog<Op, Value> {
-  readonly archive: Pick<Archive<Op>, 'walk'>;
+  readonly archive: Pick<KeyArchive<Op>, 'walk'>;
   readonly rules: KeyRules<Op, Value>;
   read(key: string): ValueUnder<Op, Value>;
 }

@@ -162,10 +162,10 @@ function isRetracted<Op, Value>(
   const won = writeAt(history, winner.stamp, order) ?? null;
   // A write that does not say which of its client's writes it keeps, and has seen the winner, must not retract a
   // conflict that is compacted whole. A winner after the base is not compacted, even if it was pruned.
-  const isWhole = won === null && (base === null || order(winner.stamp, base) <= 0);
+  const isWinnerCompacted = won === null && (base === null || order(winner.stamp, base) <= 0);
   const isReplaced = replacers
     .of(write)
-    .some((it) => !isWhole || it.keepsOwnWritesUpTo !== undefined || !hasSeen(it, winner.stamp));
+    .some((it) => !isWinnerCompacted || it.keepsOwnWritesUpTo !== undefined || !hasSeen(it, winner.stamp));
   // The puts that end the range of an inherited predecessor may be compacted, so such a predecessor implies no
   // others.
   const isInRange = (it: Write<Op>): boolean =>

@@ -319,8 +319,8 @@ function moving<Op, Value>(move: MovedRuns, rules: KeyRules<Op, Value>): Rewrite
     const share = shares.find(isWrong);
     if (share === undefined) return true;
     if (shares.some((other) => other !== share && other.origin === move.to)) return false;
-    const isWhole = isWrong({ origin: share.origin, acceptTime: share.first });
-    return isWhole && (anchor === null || corrected(anchor).acceptTime < back(share.acceptTime));
+    const isWrongFromFirst = isWrong({ origin: share.origin, acceptTime: share.first });
+    return isWrongFromFirst && (anchor === null || corrected(anchor).acceptTime < back(share.acceptTime));
   };
   return (write) => {
     const { summary } = write;

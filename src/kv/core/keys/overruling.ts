@@ -14,12 +14,27 @@ import {
 import { AHEAD_RATE } from '../time/clock.js';
 
 /*
- * A device's write may be accepted long after it was made, and carries that time in `madeAt`. Its put or delete is
- * overruled by an earlier-stamped write of another client that was made later: it takes no effect, and is a conflict.
- * So is any other operation that has a `placedAt`, by a put or delete, or by the opposite change of its set member.
+ * The rule for later writes: of two clients' writes on a key, the one that was made later wins, whichever arrives first.
  *
- * While both are in the log, the order decides that. If the winner is not a put or delete, or leaves the log first, the
- * loser records the result itself.
+ * A replica stamps a write when it is made, so the stamp order decides. A device's write is stamped when it arrives, perhaps days
+ * later, and would overwrite all that happened meanwhile. It cannot get an earlier stamp, since that part of the log may be
+ * compacted. It keeps its position, and records when it was made (`madeOf`).
+ *
+ *     9:00    an offline device puts A
+ *     10:00   a replica puts B           stamped 10:00
+ *     11:00   A arrives                  stamped 11:00, made at 9:00; B stands, and A is a conflict
+ *
+ * A write that loses this way is *overruled*: it is in the log, and takes no effect. A put or delete is overruled by an
+ * earlier-stamped write of another client that was made later. Any other operation is overruled only by a put or delete, or
+ * by the opposite change of its set member. No replica may have both writes at first, so the rule is applied three times:
+ *
+ * 1. On arrival. The accepting server compares the write with all that it holds on the key (log/device-placement.ts). It may
+ *    log the write in another form instead: with the later operations applied after it (device/service/replaying.ts), or
+ *    without its outdated fields (device/service/outdating.ts). This is decided once, and no other replica repeats it.
+ * 2. In the log. The winner may have been on its way to that server. So every replica compares the write with the puts and
+ *    deletes that precede it. For another operation, its `placedAt` counts (`Rivals`).
+ * 3. At compaction. If the winner leaves the log first, the loser records the result in its own metadata, so that a replica
+ *    which no longer has the winner computes the same value.
  */
 
 type Machine<Op> = Pick<StateMachine<Op, unknown>, 'isBlind'>;

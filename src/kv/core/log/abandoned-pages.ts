@@ -1,4 +1,4 @@
-import type { Archive } from '../bases/archive.js';
+import type { KeyArchive } from '../bases/archive.js';
 import { decodeVector, encodeVector } from '../bases/archive-format.js';
 import type { Gap } from '../messages/gap.js';
 import { VersionVector } from '../model/version-vector.js';
@@ -13,11 +13,11 @@ const NAME = 'abandoned';
  * refused for ever, so it depends on them as on writes in a gap.
  */
 export class AbandonedPages<Op> {
-  readonly #archive: Archive<Op>;
+  readonly #archive: KeyArchive<Op>;
   readonly #seen: VersionVector;
   readonly vector: VersionVector;
 
-  constructor(archive: Archive<Op>, seen: VersionVector) {
+  constructor(archive: KeyArchive<Op>, seen: VersionVector) {
     const stored = archive.records === 0 ? null : archive.record('pageVectors', NAME);
     this.#archive = archive;
     this.#seen = seen;

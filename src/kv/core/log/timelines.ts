@@ -8,7 +8,7 @@ import {
   replicaIdOf,
 } from '../../../base/ids.js';
 import { assert } from '../../../base/outcome.js';
-import type { Archive } from '../bases/archive.js';
+import type { KeyArchive } from '../bases/archive.js';
 import type { Fork, OriginStarts, PullRequest, RecoveredRuns } from '../messages/messages.js';
 import {
   bypassing,
@@ -16,9 +16,9 @@ import {
   encodeStarts,
   extended,
   indexAt,
+  type OriginTimeline,
   runAt,
   type Start,
-  type Timeline,
   UNKNOWN,
 } from '../model/starts.js';
 import { VersionVector } from '../model/version-vector.js';
@@ -42,8 +42,8 @@ function startIdOf(runId: number, first: number): number {
 }
 
 /** The starts of each origin whose writes this replica holds, and the forks that were found among them. */
-export class Timelines<Op> {
-  readonly #archive: Archive<Op>;
+export class OriginTimelines<Op> {
+  readonly #archive: KeyArchive<Op>;
   readonly #seen: VersionVector;
   readonly #startsMax: number;
   readonly #starts = new Map<Origin, readonly Start[]>();
@@ -51,7 +51,7 @@ export class Timelines<Op> {
   readonly #reach: VersionVector;
   forks: readonly Fork[];
 
-  constructor(archive: Archive<Op>, seen: VersionVector, startsMax: number, stored: TimelinesState) {
+  constructor(archive: KeyArchive<Op>, seen: VersionVector, startsMax: number, stored: TimelinesState) {
     this.#archive = archive;
     this.#seen = seen;
     this.#startsMax = startsMax;
@@ -80,7 +80,7 @@ export class Timelines<Op> {
     return this.#starts.get(origin) ?? NONE;
   }
 
-  timelineOf(origin: Origin): Timeline {
+  timelineOf(origin: Origin): OriginTimeline {
     const starts = this.startsOf(origin);
     const reach = Math.max(this.#seen.get(origin), this.#reach.get(origin));
     // A restricted replica may have given up claims, to pull those writes again.
@@ -108,7 +108,7 @@ export class Timelines<Op> {
   }
 
   /** Adds the timeline of a peer, which must agree with the local one, before any of its writes is applied. */
-  extend(origin: Origin, other: Timeline): void {
+  extend(origin: Origin, other: OriginTimeline): void {
     const own = this.timelineOf(origin);
     const starts = extended(own, other);
     if (starts !== own.starts) this.#set(origin, starts);
@@ -116,7 +116,7 @@ export class Timelines<Op> {
   }
 
   /** Cuts the timeline after an accept time, and returns the part that was cut off. */
-  truncate(origin: Origin, acceptTime: number): Timeline {
+  truncate(origin: Origin, acceptTime: number): OriginTimeline {
     const { starts, reach } = this.timelineOf(origin);
     const count = indexAt(starts, acceptTime) + 1;
     if (count < starts.length) this.#set(origin, starts.slice(0, count));

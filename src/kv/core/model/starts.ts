@@ -22,7 +22,7 @@ export interface Start {
 export const UNKNOWN = 0;
 
 /** The history of an origin up to the accept time `reach`. The runs before the first start are unknown. */
-export interface Timeline {
+export interface OriginTimeline {
   /** Ascending. */
   readonly starts: readonly Start[];
   readonly reach: number;
@@ -60,7 +60,7 @@ export function bypassing(starts: readonly Start[], acceptTime: number): Start |
  * The choice depends only on the branches, so every replica makes the same: a run that continued keeps the name, and
  * of two new runs the earlier. The renamed branch therefore always begins with a start, where shares can be divided.
  */
-export function divergence(a: Timeline, b: Timeline): Start | null {
+export function divergence(a: OriginTimeline, b: OriginTimeline): Start | null {
   const x = firstContradicted(a, b);
   const y = firstContradicted(b, a);
   if (x === null || y === null) return x ?? y;
@@ -69,7 +69,7 @@ export function divergence(a: Timeline, b: Timeline): Start | null {
 }
 
 /** The first start of `own` where `other` goes on without it. */
-function firstContradicted(own: Timeline, other: Timeline): Start | null {
+function firstContradicted(own: OriginTimeline, other: OriginTimeline): Start | null {
   const byAfter = (acceptTime: number): number =>
     countBefore(other.starts.length, (at) => (other.starts[at] as Start).after <= acceptTime);
   for (const start of own.starts) {
@@ -86,7 +86,7 @@ function firstContradicted(own: Timeline, other: Timeline): Start | null {
 }
 
 /** Extends a timeline by another that agrees with it. Returns its own starts if there is nothing to add. */
-export function extended(own: Timeline, other: Timeline): readonly Start[] {
+export function extended(own: OriginTimeline, other: OriginTimeline): readonly Start[] {
   if (other.reach < own.reach) return own.starts;
   const later = other.starts.filter(({ after }) => after >= own.reach);
   const ours = runAt(own.starts, own.reach);

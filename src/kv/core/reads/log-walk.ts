@@ -28,7 +28,7 @@ export class LogWalk<Op, Value> {
     return this.#isLost(missing) ? LOST : { kind: 'missing', missing };
   }
 
-  /** Returns a cursor in terms of the present origins. See `Timelines.rebased`. */
+  /** Returns a cursor in terms of the present origins. See `OriginTimelines.rebased`. */
   rebased<Cursor extends { readonly told: VersionVector; readonly target: VersionVector }>(cursor: Cursor): Cursor {
     const { timelines } = this.#log;
     if (timelines.forks.length === 0) return cursor;

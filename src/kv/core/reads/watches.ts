@@ -151,13 +151,13 @@ export class Watches<Op, Value> {
     const { log, timeOfDay } = this.#parts;
     const asOf = timeOfDay(now);
     const { seen } = log;
-    const isWhole = !this.hasUnclaimed;
+    const isAllClaimed = !this.hasUnclaimed;
     const page = new Page<Value>(limits);
     // Covers the stamps before the current one, because the writes of one stamp are delivered together.
     const told = before.clone();
     const soFar = (): WatchReply<Value> => replyOf(page.changes, { told, target: seen.clone(), store: null }, true);
     const tell = (write: Write<Op>, isRerun = false): Refused | null => {
-      const change = write.key.startsWith(prefix) ? this.#changeOf(write, before, asOf, isWhole) : null;
+      const change = write.key.startsWith(prefix) ? this.#changeOf(write, before, asOf, isAllClaimed) : null;
       if (change !== null && isRefused(change)) return change;
       const bytes = change === null ? 0 : log.bytesOf(write);
       if (!isRerun) page.add(change, bytes);
@@ -221,7 +221,7 @@ export class Watches<Op, Value> {
     const refusal = this.#untraceable(told, upTo);
     if (refusal !== null) return refusal;
     const asOf = timeOfDay(now);
-    const isWhole = !this.hasUnclaimed;
+    const isAllClaimed = !this.hasUnclaimed;
     const page = new Page<Value>(limits);
     let after = store?.after ?? null;
     // A watch from the start receives no change for an absent key, and so reads that it is absent.
@@ -241,9 +241,9 @@ export class Watches<Op, Value> {
         pin(now);
         return soFar();
       }
-      const change = this.#lastChangeOf(trace, told, asOf, isWhole);
+      const change = this.#lastChangeOf(trace, told, asOf, isAllClaimed);
       if (change !== null && isRefused(change)) return page.changes.length === 0 ? change : soFar();
-      if (change === null) omitted?.add(trace.key, this.#absenceOf(trace.key, asOf, isWhole));
+      if (change === null) omitted?.add(trace.key, this.#absenceOf(trace.key, asOf, isAllClaimed));
       const write = trace.writes.at(-1) ?? trace.base;
       page.add(change, write === null ? 0 : log.bytesOf(write) + (trace.loser === null ? 0 : log.bytesOf(trace.loser)));
       after = trace.key;
@@ -257,11 +257,11 @@ export class Watches<Op, Value> {
   }
 
   /** The basis of the key's absence among the claimed writes; null if it has a value, or was never written. */
-  #absenceOf(key: string, asOf: number, isWhole: boolean): VersionVector | null {
+  #absenceOf(key: string, asOf: number, isAllClaimed: boolean): VersionVector | null {
     const { log, absences } = this.#parts;
-    const { folded } = this.#claimedOf(key, isWhole);
+    const { folded } = this.#claimedOf(key, isAllClaimed);
     if (folded?.kind === 'unknown' || isThere(folded, asOf)) return null;
-    return absences.of(key, folded, isWhole ? undefined : (write) => log.seen.includes(write));
+    return absences.of(key, folded, isAllClaimed ? undefined : (write) => log.seen.includes(write));
   }
 
   /** The reason why the keys may not show all changes from `told` to `upTo`; null if they do. */
@@ -281,19 +281,19 @@ export class Watches<Op, Value> {
     { writes, base, loser }: KeyTrace<Op>,
     told: VersionVector,
     asOf: number,
-    isWhole: boolean,
+    isAllClaimed: boolean,
   ): Change<Value> | Refused | null {
     const { rules, order } = this.#parts.log;
     const isBaseNew = base !== null && !told.includes(base);
     for (const write of writes.toReversed()) {
       if (isBaseNew && order(write, base) < 0) break;
-      const change = this.#changeOf(write, told, asOf, isWhole);
+      const change = this.#changeOf(write, told, asOf, isAllClaimed);
       if (change !== null) return change;
     }
     if (base === null) return null;
     // The base may be a delete beside a late write, or an expired value that is still to be dropped.
     if (told.highestTime() === 0 && !isThere(foldHistory(base, [], rules), asOf)) return null;
-    const change = this.#changeOf(base, told, asOf, isWhole, true);
+    const change = this.#changeOf(base, told, asOf, isAllClaimed, true);
     if (isBaseNew || change === null || isRefused(change)) return change;
     // The base was delivered, and a late write has been compacted into it since.
     if (loser === null) return { ...change, reordered: true };
@@ -302,13 +302,13 @@ export class Watches<Op, Value> {
     return { ...undated, ...nameOf(loser), stands: false, reordered: true, lost };
   }
 
-  /** The claimed writes on a key, and their result. `isWhole` says that all writes here are claimed. */
-  #claimedOf(key: string, isWhole: boolean): Claimed<Op, Value> {
+  /** The claimed writes on a key, and their result. `isAllClaimed` says that all writes here are claimed. */
+  #claimedOf(key: string, isAllClaimed: boolean): Claimed<Op, Value> {
     const { log } = this.#parts;
     const { seen, storage, rules } = log;
     const all = storage.view(key);
     const isClaimed = (write: Write<Op>): boolean => seen.includes(write);
-    if (isWhole || (log.histories.beyond(key, all, seen).length === 0 && !log.readsOthers(key))) {
+    if (isAllClaimed || (log.histories.beyond(key, all, seen).length === 0 && !log.readsOthers(key))) {
       return { history: all, takesEffect: (at) => log.histories.takesEffect(key, at), folded: log.read(key) };
     }
     const history = storage.history(key).filter(isClaimed);
@@ -318,19 +318,19 @@ export class Watches<Op, Value> {
 
   /**
    * The change for a write; null for a retry without effect, ERR_PROCEDURE if the value cannot be computed. `told`
-   * covers the writes delivered before. `isWhole` is true if all local writes are claimed.
+   * covers the writes delivered before. `isAllClaimed` is true if all local writes are claimed.
    */
   #changeOf(
     write: Write<Op>,
     told: VersionVector,
     asOf: number,
-    isWhole: boolean,
+    isAllClaimed: boolean,
     isBase = false,
   ): Change<Value> | Refused | null {
     const { log, gaps, absences } = this.#parts;
     const { rules, order } = log;
     const { key } = write;
-    const { history, takesEffect, folded } = this.#claimedOf(key, isWhole);
+    const { history, takesEffect, folded } = this.#claimedOf(key, isAllClaimed);
     const position = positionOf(history, write, order) - Number(writeAt(history, write, order) === undefined);
     // The write that overwrote it is delivered in its turn.
     if (!isBase && (write.valueDropped === true || !takesEffect(position))) return null;
@@ -359,7 +359,7 @@ export class Watches<Op, Value> {
     }
     if (folded?.kind === 'unknown') return refused('ERR_PROCEDURE', missingProcedureMessage(key, folded));
     const { expires = null } = folded ?? {};
-    const all = folded === null ? this.#absenceOf(key, asOf, isWhole) : absences.ofValue(key, folded);
+    const all = folded === null ? this.#absenceOf(key, asOf, isAllClaimed) : absences.ofValue(key, folded);
     const isOnlyLast = folded === null && all?.size === 1 && all.get(last.origin) === last.acceptTime;
     const basis = gaps.basisOf(last, isOnlyLast ? null : all);
     return {

@@ -65,9 +65,9 @@ function baseWith<Op, Value>(
   // An expired base has dropped the values of its operations.
   if (base.valueDropped === true) return null;
   const { floor, writes } = unfold(base, rules);
-  const isWhole = floor === null || stampsOf(floor).every(isTaken);
-  const start = isWhole ? floor : floorWith(floor, isTaken, rules);
-  if (start === null && !isWhole) return null;
+  const takesAllOfFloor = floor === null || stampsOf(floor).every(isTaken);
+  const start = takesAllOfFloor ? floor : floorWith(floor, isTaken, rules);
+  if (start === null && !takesAllOfFloor) return null;
   // A retry stays only with its first copy, or the operation would count under neither stamp.
   const contents = { floor: start, writes: writes.filter(isTaken), repeats: repeats.filter(isTaken), settled: 0 };
   return buildBase(contents, rules);

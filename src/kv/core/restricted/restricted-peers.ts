@@ -35,7 +35,7 @@ interface Acceptance {
   /** The number of records on the peer. A later one, such as a revocation, ends the acceptance. */
   readonly records: number;
   /** True to fetch everything. See `heldBefore`. */
-  readonly isWhole: boolean;
+  readonly fetchesAll: boolean;
 }
 
 /** True if the vector has no origin but the requester's, as `heldBefore` has for an acceptance that fetches everything. */
@@ -84,8 +84,8 @@ export class RestrictedPeers<Op> {
     const { trust, seen, uptime } = this.#parts;
     const { vector = new VersionVector(), stranded = 0 } = this.#heard.get(peer) ?? {};
     const others = vector.filtered((origin) => trust?.restrictionsOf(peer)?.isTrustedFor(origin) === false);
-    const isWhole = stranded > 0 && seen().dominates(others);
-    this.#accepted.set(peer, { until: uptime() + ACCEPTANCE_MS, records: this.#recordsOn(peer), isWhole });
+    const fetchesAll = stranded > 0 && seen().dominates(others);
+    this.#accepted.set(peer, { until: uptime() + ACCEPTANCE_MS, records: this.#recordsOn(peer), fetchesAll });
   }
 
   /**
@@ -95,7 +95,7 @@ export class RestrictedPeers<Op> {
   heldBefore(peer: ReplicaId, gaps: readonly Gap[], refilled: readonly Gap[]): VersionVector {
     const { self, seen } = this.#parts;
     if (!this.isAccepted(peer)) return beforeGaps(seen(), refilled);
-    if (this.#accepted.get(peer)?.isWhole !== true) return beforeGaps(seen(), gaps);
+    if (this.#accepted.get(peer)?.fetchesAll !== true) return beforeGaps(seen(), gaps);
     return seen().filtered((origin) => origin === self);
   }
 

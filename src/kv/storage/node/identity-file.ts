@@ -112,8 +112,8 @@ function parsed(text: string): StoredIdentity | null {
     const stored = JSON.parse(text) as StoredIdentity;
     if (!READABLE_FORMATS.includes(stored.format)) return Number.isSafeInteger(stored.format) ? stored : null;
     const { incarnation, mark, id, life = 0 } = stored;
-    const isWhole = Number.isSafeInteger(incarnation) && typeof id === 'string' && typeof mark.inode === 'string';
-    return isWhole && Number.isSafeInteger(life) ? stored : null;
+    const isWellFormed = Number.isSafeInteger(incarnation) && typeof id === 'string' && typeof mark.inode === 'string';
+    return isWellFormed && Number.isSafeInteger(life) ? stored : null;
   } catch {
     return null;
   }

@@ -46,10 +46,10 @@ export class LmdbRuns {
     while (records.length > 0) {
       for (const record of records) {
         const { times, keys } = record;
-        const isWhole = (times[0] as number) > after && (times.at(-1) as number) <= upTo;
-        const from = isWhole ? 0 : countBefore(times.length, (at) => (times[at] as number) <= after);
-        const to = isWhole ? times.length : countBefore(times.length, (at) => (times[at] as number) <= upTo);
-        if (from < to) yield isWhole ? record : { times: times.slice(from, to), keys: keys.slice(from, to) };
+        const isInRange = (times[0] as number) > after && (times.at(-1) as number) <= upTo;
+        const from = isInRange ? 0 : countBefore(times.length, (at) => (times[at] as number) <= after);
+        const to = isInRange ? times.length : countBefore(times.length, (at) => (times[at] as number) <= upTo);
+        if (from < to) yield isInRange ? record : { times: times.slice(from, to), keys: keys.slice(from, to) };
       }
       if (records.length < limit) return undefined;
       limit = RECORDS_READ;

@@ -3,7 +3,7 @@ import { type Done, fail, type Outcome } from '../../../base/outcome.js';
 import type { Random } from '../../../base/random.js';
 import { runTask, type Task } from '../../../base/task.js';
 import { Budget } from '../../../device/attachments/core/budget.js';
-import { type ContentNotice, Contents } from '../../../device/attachments/core/contents.js';
+import { type ContentEvent, Contents } from '../../../device/attachments/core/contents.js';
 import { CoreKeys } from '../../../device/attachments/core/core-keys.js';
 import type { Entry } from '../../../device/attachments/core/ledger.js';
 import { blockOf, type Held } from '../../../device/attachments/core/records.js';
@@ -203,7 +203,7 @@ export class SimAttachments {
     });
   }
 
-  #tell(from: SimTab, notice: ContentNotice): void {
+  #tell(from: SimTab, notice: ContentEvent): void {
     for (const [tab, { contents }] of this.#opened) {
       if (tab.process.isDead) this.#opened.delete(tab);
       else if (tab !== from) tab.process.after(NOTICE_MS, () => contents.receive(notice));

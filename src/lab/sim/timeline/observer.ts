@@ -7,7 +7,7 @@ import { replicasOf } from '../plan-names.js';
 import type { SimMachine } from '../sim-machine.js';
 import type { Wire } from '../wire.js';
 import type { World } from '../world.js';
-import { type Band, type ClientCut, type Partition, PERIODS, type Requests, type Timeline } from './timeline.js';
+import { type Band, type ClientCut, type Partition, PERIODS, type Requests, type RunTimeline } from './timeline.js';
 
 /** While the replicas catch up after a partition or the last fault, they are looked at this often, in milliseconds. */
 const CATCHING_UP_MS = 100;
@@ -106,7 +106,7 @@ export class TimelineObserver {
     this.#agreedAt = this.#lookedAt - since <= this.#plan.antiEntropyMs ? since : this.#lookedAt;
   }
 
-  get timeline(): Timeline {
+  get timeline(): RunTimeline {
     return {
       durationMs: this.#plan.durationMs,
       periodMs: this.#periodMs,

@@ -1,12 +1,12 @@
 import { formatCount } from '../../../base/printable.js';
 import { duration } from '../../units.js';
-import type { Lane, Partition, Requests, Timeline } from './timeline.js';
+import type { Lane, Partition, Requests, RunTimeline } from './timeline.js';
 
 /** The most replicas of one side that are named. */
 const NAMED_MAX = 5;
 
 /** Returns what a timeline shows in four lines, as `barista sim --help` documents them. */
-export function summarize(timeline: Timeline): readonly string[] {
+export function summarize(timeline: RunTimeline): readonly string[] {
   return [partitionsOf(timeline), servedIn(timeline), largestLagOf(timeline), timeToAgreeIn(timeline)];
 }
 
@@ -32,14 +32,14 @@ export function peakOf({ lag }: Lane): readonly [at: number, writes: number] {
   return lag.reduce((peak, next) => (next[1] > peak[1] ? next : peak), [0, 0]);
 }
 
-function partitionsOf({ partitions, clientCuts }: Timeline): string {
+function partitionsOf({ partitions, clientCuts }: RunTimeline): string {
   const lengthOf = ({ from, to }: Partition): number => to - from;
   const [longest] = partitions.toSorted((a, b) => lengthOf(b) - lengthOf(a));
   if (longest === undefined) return clientCuts.length === 0 ? 'partitions none' : 'partitions none between replicas';
   return `partitions ${formatCount(partitions.length)}, the longest ${duration(lengthOf(longest))} from ${clockTime(longest.from)}: ${nameSides(longest)}`;
 }
 
-function servedIn({ ofCutClients, during, outside }: Timeline): string {
+function servedIn({ ofCutClients, during, outside }: RunTimeline): string {
   const totalOf = ({ served, refused, failed }: Requests): number => served + refused + failed;
   // Rounded down, so that 100 % means all.
   const share = (it: Requests): string =>
@@ -55,14 +55,14 @@ function servedIn({ ofCutClients, during, outside }: Timeline): string {
   return `served ${parts.join(', ') || 'no requests'}`;
 }
 
-function largestLagOf({ lanes }: Timeline): string {
+function largestLagOf({ lanes }: RunTimeline): string {
   const [lane] = lanes.toSorted((a, b) => peakOf(b)[1] - peakOf(a)[1]);
   const [at, writes] = lane === undefined ? [0, 0] : peakOf(lane);
   if (writes === 0) return 'largest lag 0 writes';
   return `largest lag ${formatCount(writes)} ${writes === 1 ? 'write' : 'writes'}, which ${lane?.replica} lacked at ${clockTime(at)}`;
 }
 
-function timeToAgreeIn({ agreedAt, durationMs, partitions }: Timeline): string {
+function timeToAgreeIn({ agreedAt, durationMs, partitions }: RunTimeline): string {
   if (agreedAt === null) return 'agreed never';
   const waits = partitions.flatMap(({ to, caughtUpAt }) => (caughtUpAt === null ? [] : caughtUpAt - to));
   const longestMs = waits.reduce((a, b) => Math.max(a, b), 0);

@@ -58,7 +58,7 @@ export interface Requests {
   readonly failed: number;
 }
 
-export interface Timeline {
+export interface RunTimeline {
   /** The time at which the faults and the requests end. */
   readonly durationMs: number;
   readonly periodMs: number;

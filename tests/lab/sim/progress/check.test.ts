@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { Feeds } from '../../../../src/kv/feed/feeds.js';
+import { ChangeFeeds } from '../../../../src/kv/feed/feeds.js';
 import { drawStory } from '../../../../src/lab/sim/progress/draw-story.js';
 import { ReferenceLink } from '../../../../src/lab/sim/progress/reference-link.js';
 import { writePlan } from '../../../../src/lab/sim/script.js';
@@ -58,7 +58,7 @@ describe('the progress check', () => {
   });
 
   it('fails if a replica gives its devices nothing', () => {
-    vi.spyOn(Feeds.prototype, 'next').mockReturnValue(null);
+    vi.spyOn(ChangeFeeds.prototype, 'next').mockReturnValue(null);
     expect(checksOf(story())).toEqual(['whole-replica-refuses-its-own-users']);
   });
 

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { REVISION_KEYS, revisionNameOf } from '../../../src/base/history-keys.js';
 import { HISTORY_KEYS } from '../../../src/base/reserved-keys.js';
-import { Archive } from '../../../src/kv/core/bases/archive.js';
+import { KeyArchive } from '../../../src/kv/core/bases/archive.js';
 import { WriteLog } from '../../../src/kv/core/log/write-log.js';
 import { newWrite } from '../../../src/kv/core/model/write.js';
 import { ClaimedState } from '../../../src/kv/core/reads/claimed-state.js';
@@ -29,7 +29,7 @@ test('without a setting, a write neither stores nor looks for anything of the hi
 });
 
 test('expired revisions leave nothing, also at a replica that was away meanwhile', async () => {
-  const [bury, insert] = [spyOn(Archive, 'bury'), spyOn(WriteLog, 'insert')];
+  const [bury, insert] = [spyOn(KeyArchive, 'bury'), spyOn(WriteLog, 'insert')];
   const { cluster, b, docs, pass, heal } = await openOffice({ keepMs: DAY, horizonMs: DAY });
   const storedRevisions = () =>
     [...new Set(insert.mock.contexts)].map(

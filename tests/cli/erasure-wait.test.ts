@@ -13,6 +13,7 @@ test.concurrent.each([
     find: async () => ({ present: [], deleted: [] }),
     delete: async () => 0,
     dismiss: async () => 0,
+    removeRevisions: async () => 0,
     removeReasons: async () => ({ held: 0, removed: 0 }),
     compact: async () => steps.push('compact'),
     purge: async () => steps.push('purge'),

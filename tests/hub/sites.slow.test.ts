@@ -67,7 +67,7 @@ describe.skipIf(MISSING !== null)('sites and their hub', () => {
       await untilHas(till, { price });
     }
     await till.session.put('sale', 'tea');
-    await chain.untilHubHas('shop', { sale: 'tea' });
+    await chain.untilHubHas('shop', { price: '3', sale: 'tea' });
     expect((await till.session.history('price')).writes.map(({ value }) => value)).toEqual(['2', '3']);
     expect(await chain.engine.get('shop', revisionKey('sale', (await till.session.get('sale')).stamp))).toBeNull();
   });

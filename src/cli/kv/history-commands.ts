@@ -40,8 +40,14 @@ VALUE". The JSON then has "user", "madeAt", "acceptedAt" and "result", the value
 after the write. See docs/guide/history.md.
 `;
 
-/** Parses a time in the past, and returns Unix milliseconds. */
-function pastTime(text: string): number {
+/** Checks a time in the past. It stays text, because a duration counts from when the command runs. */
+function pastTime(text: string): string {
+  millisecondsAt(text);
+  return text;
+}
+
+/** Converts a time in the past to Unix milliseconds. */
+export function millisecondsAt(text: string): number {
   const agoMs = parseDuration(text);
   if (agoMs !== null) return Math.max(Date.now() - agoMs, 0);
   try {
@@ -97,8 +103,8 @@ export function addUndoCommand(program: Command, run: Run): void {
       kind: 'undo',
       selection: {
         prefix: prefix as string,
-        since: since as number,
-        ...(until !== undefined && { until: until as number }),
+        since: millisecondsAt(since as string),
+        ...(until !== undefined && { until: millisecondsAt(until as string) }),
         ...(user !== undefined && { user: user as string }),
       },
       isDryRun: dryRun === true,

@@ -11,7 +11,7 @@ import {
   SILENT_HELP,
 } from './client-command.js';
 import { handledBy } from './client-request.js';
-import { asOfOption } from './history-commands.js';
+import { asOfOption, millisecondsAt } from './history-commands.js';
 
 const WRITES_HELP = `
 Prints nothing. If a replica does not respond, the command tries the next one,
@@ -194,7 +194,7 @@ Examples:
     handledBy(async () => (await import('./value-run.js')).handleGet, {
       kind: 'get',
       key,
-      asOfMs: options['asOf'] as number | undefined,
+      asOfMs: options['asOf'] === undefined ? undefined : millisecondsAt(String(options['asOf'])),
       form: options['json'] === true ? 'json' : options['raw'] === true ? 'raw' : 'text',
     }),
   );

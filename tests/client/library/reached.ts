@@ -124,6 +124,8 @@ export const METHODS: readonly string[] = (Object.keys(FACES) as Face[]).flatMap
 export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'replica.serveDevices': 'tests/server/web/serve-devices.test.ts',
   'replica.dropArchived': 'tests/hub/retention.slow.test.ts',
+  'replica.keepHistory': 'tests/server/access/history.heavy.test.ts',
+  'replica.undo': 'tests/server/access/history.heavy.test.ts',
   'replica.waitForFirstSync': 'tests/system/cut-sync/new-or-not.test.ts',
   'replica.link': 'tests/client/library/embedded.test.ts',
   'replica.throttle': 'tests/system/throttle.heavy.test.ts',

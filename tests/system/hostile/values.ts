@@ -209,7 +209,11 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   undo: { 1: text('k'), 2: i64(1), 3: i64(2), 4: text('ben'), 5: bool(true), 6: text('k') },
   keepHistory: { 1: text('k'), 2: i64(0) },
   recordBackup: { 1: i64(5) },
-  confirmDrop: { 1: list(WireType.struct, [struct({ 1: text('k'), 2: text('1@a#1'), 3: text('v') })]), 2: bool(false) },
+  confirmDrop: {
+    1: list(WireType.struct, [struct({ 1: text('k'), 2: text('1@a#1'), 3: text('v') })]),
+    2: bool(false),
+    3: i64(1),
+  },
   remains: {
     1: list(WireType.string, [text('k')]),
     2: text('k'),

@@ -8,10 +8,10 @@ import { type Done, fail, isRefused, type Outcome, type Refused, succeed } from 
 import type { Principal } from '../../base/principal.js';
 import { quoted } from '../../base/printable.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
-import type { Clock } from '../../base/time.js';
+import type { Clock, Timers } from '../../base/time.js';
 import type { Answering, Submission } from '../core/messages/calls.js';
 import type { HistoryReply, HistoryRequest } from '../core/messages/history.js';
-import type { KeepHistoryRequest, KeptHistory } from '../core/messages/kept-history.js';
+import type { KeepHistoryReply, KeepHistoryRequest, KeptHistory } from '../core/messages/kept-history.js';
 import type { BatchPart, WriteReply } from '../core/messages/messages.js';
 import type { AcceptStamp } from '../core/model/write.js';
 import type { Heard } from '../core/reads/reader.js';
@@ -35,6 +35,7 @@ export interface OwnWrite {
 interface HistoryParts {
   readonly core: () => Core;
   readonly clock: Clock;
+  readonly timers: Timers;
   /** The reason to refuse a read now; null if there is none. */
   readonly refusal: () => BaristaError | null;
   /** Accepts the writes in one step, joined to each other. Throws the first refusal. */
@@ -42,6 +43,10 @@ interface HistoryParts {
   /** Replies once all changes so far are durable. */
   readonly answer: <T>(done: Done<T>, outcome: Outcome<T>, bytes: number) => void;
 }
+
+/** A setting waits for the members' reports for about a second, which is less than the timeout of a command. */
+const GATE_ATTEMPTS = 10;
+const GATE_PAUSE_MS = 100;
 
 const NOTHING: readonly never[] = [];
 
@@ -87,12 +92,20 @@ export class HistoryHandler {
     this.#serve(done, read, (reply) => (reply.kind === 'found' ? reply.value.length : 0));
   };
 
-  readonly keepHistory: Calls['keepHistory'] = (request, done) =>
-    this.#serve(done, () => {
+  readonly keepHistory: Calls['keepHistory'] = (request, done) => this.#keepSoon(request, done, GATE_ATTEMPTS);
+
+  /** The members of a cluster that has just started have yet to report their releases, so a closed gate is tried again. */
+  #keepSoon(request: KeepHistoryRequest, done: Done<KeepHistoryReply>, attempts: number): void {
+    const answered: typeof done = (outcome) => {
+      if (outcome.ok || outcome.error.code !== 'ERR_VERSION_MISMATCH' || attempts <= 1) return done(outcome);
+      this.#parts.timers.after(GATE_PAUSE_MS, () => this.#keepSoon(request, done, attempts - 1));
+    };
+    this.#serve(answered, () => {
       const stored = this.#stored();
       if (request.keepMs !== null) this.#keep(stored, request, request.keepMs);
       return { kept: this.#settings.under(request.prefix, stored.core, stored.now) };
     });
+  }
 
   #keep(stored: StoredHistory, { prefix }: KeepHistoryRequest, keepMs: number): void {
     const { core, now, utcMs } = stored;

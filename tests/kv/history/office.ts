@@ -16,7 +16,7 @@ export async function openOffice({ keepMs = 30 * DAY, ...options } = {}) {
   onTestFinished(() => cluster.close());
   const a = await cluster.openReplica({ id: 'a', ...options });
   const b = await cluster.openReplica({ id: 'b', ...options });
-  await cluster.converge();
+  if (keepMs === 0) await cluster.converge();
   if (keepMs > 0) await a.keepHistory('k/', keepMs);
   await cluster.converge();
   await cluster.advance(1_000);

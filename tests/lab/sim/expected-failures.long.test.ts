@@ -59,6 +59,11 @@ test('a device is not told that its put has lost beyond the horizon', () => {
   expect(violatedByScript('put-beyond-horizon')).toEqual(['device-conflicts']);
 });
 
+// Both peers have the writes, and the notice ends up to 40 seconds later than the check allows. It errs on the safe side.
+test('seed 149800862 reports delivered writes as unsent for too long', async () => {
+  expect(await violatedBy('--seed 149800862 --progress')).toEqual(['delivered-writes-are-reported-as-unsent']);
+});
+
 // A replica is under five minutes old when a third one joins and shows that it lacks data. It counts as new, and waits.
 // In the last seed, a new replica has all writes before its first sync has ended.
 test.each([129270417, 134310035, 134310899, 134310527])('seed %i refuses users in a young cluster', async (seed) => {

@@ -8,7 +8,7 @@ import type { Part } from '../protocol/messages.js';
 import { fromWire, toWire } from '../protocol/values.js';
 import { FORMAT, randomHex } from './meta.js';
 import type { OutboxRecord, UnstoredWrite } from './outbox.js';
-import { described } from './part-edits.js';
+import { described, editsOf } from './part-edits.js';
 import type { Store } from './store.js';
 import type { View } from './view.js';
 
@@ -67,8 +67,8 @@ export class Appender {
     // The digests and forms are optional, and must not make a write too long.
     let text = JSON.stringify(record);
     if (text.length > WRITE_LENGTH_MAX) {
-      const parts = record.parts.map(([key, it, saw]) => [key, toWire(fromWire(it)), saw]);
-      text = JSON.stringify(Object.assign(record, { parts, had: undefined, edits: undefined }));
+      const parts = record.parts.map(([key, it, saw]): Part => [key, toWire(fromWire(it)), saw]);
+      text = JSON.stringify(Object.assign(record, { parts, had: undefined, edits: editsOf(parts, []) }));
     }
     if (text.length > WRITE_LENGTH_MAX) {
       throw new BaristaError('ERR_BATCH', `the write takes ${text.length} characters as JSON`, { advice: 'Split it.' });
@@ -115,7 +115,7 @@ export class Appender {
     // A time before the last contact shows that the clock was reset, so the time is estimated when the write is sent.
     const made = meta.contact > 0 && at + offset >= meta.contact - 1_000 ? at + offset : 0;
     const had = compared.some((it) => it.had.length > 0) ? compared.map((it) => it.had) : undefined;
-    const edits = compared.some((it) => it.edit !== null) ? compared.map((it) => it.edit) : undefined;
+    const edits = editsOf(parts, compared);
     return {
       tag,
       made,

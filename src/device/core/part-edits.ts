@@ -9,7 +9,7 @@ import {
 import { differencesOf, digestAt, documentFor, editOf } from '../../kv/machine/kv-edits.js';
 import { fieldsIn } from '../../kv/machine/kv-fields.js';
 import { HAD_FIELDS_MAX } from '../protocol/limits.js';
-import type { PartEdit, WireOperation } from '../protocol/messages.js';
+import type { Part, PartEdit, PushedWrite, WireOperation } from '../protocol/messages.js';
 import { fromData, fromWire, toData } from '../protocol/values.js';
 import { isLoaded } from './meta.js';
 import { isPlainPatch, sizesOf, type WirePatch } from './patch-context.js';
@@ -65,6 +65,12 @@ export function described(store: Store, view: View, key: string, part: PendingPa
   const record = view.valueBefore(key, number);
   const value = toData(fittedPatch(fromData(wire.value), wire.form, record)) as string;
   return describedSave({ ...wire, value }, state, record, entry && opened);
+}
+
+/** The `edits` of a write. Every patch has one, since a server takes a patch without it for one of an earlier release. */
+export function editsOf(parts: readonly Part[], compared: readonly Described[]): PushedWrite['edits'] {
+  const edits = parts.map(([, wire], at) => compared[at]?.edit ?? (isPlainPatch(wire) ? { repeated: [] } : null));
+  return edits.some((edit) => edit !== null) ? edits : undefined;
 }
 
 function describedPatch(wire: WirePatch, state: Fields | undefined, shown: Fields | undefined): Described {

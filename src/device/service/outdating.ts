@@ -1,5 +1,5 @@
 import { bytesOf, isBytes, sameBytes, textOf } from '../../base/byte-codec.js';
-import { type Fields, hasField, leavesOf, pointerOf, valueAt } from '../../base/fields.js';
+import { type Field, type Fields, hasField, leavesOf, pointerOf, valueAt } from '../../base/fields.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
 import { objectIn, patchBetween, patchWith, withFieldsOf } from '../../kv/machine/json-fields.js';
 import { type Form, fittedPatch } from '../../kv/machine/json-forms.js';
@@ -86,11 +86,11 @@ function verdictOn(arrival: Arrival, part: Part, at: number): Verdict {
     return { ...asMade(part), operation: outdated(operation, { isLoss }) };
   }
   if (fields.length === 0) return inItsPlace(arrival, asMade(part));
-  const repeated = new Set(edit?.isWholeForm ? edit.repeated : []);
-  if (arrival.unseenOn(key).madeByOthers.length === 0 && repeated.size === 0 && !form) return asMade(part);
+  if (arrival.unseenOn(key).madeByOthers.length === 0 && !edit?.repeated.length && !form) return asMade(part);
 
   const known = had.length === fields.length ? undefined : stateOf(arrival, part);
   const digests = known === undefined ? had : fields.map((field) => digestAt(known, field));
+  const repeated = new Set(repeatedIn(arrival, part, edit, digests));
   const written = fields.map((field, at): Written => ({ field, had: digests[at], isRepeat: repeated.has(at) }));
   if (form === undefined || operation.kind !== 'merge')
     return verdictOnEdit(arrival, part, written, { partial: edit?.partial });
@@ -100,6 +100,28 @@ function verdictOn(arrival: Arrival, part: Part, at: number): Verdict {
     value: fittedPatch(operation.value, form, arrival.state.find(key, arrival.now)?.value),
   };
   return verdictOnEdit(arrival, { key, operation: fitted }, writtenBy(fitted, written), { saved: form });
+}
+
+/**
+ * The positions of the fields that a patch from the outbox of an earlier release only repeats. There, a patch that named every
+ * field was a whole form, and meant only its differences. This release gives each patch an `edit` without repeats.
+ */
+function repeatedIn(arrival: Arrival, part: Part, edit: PartEdit | null, had: readonly number[]): readonly number[] {
+  const { key, operation } = part;
+  if (operation.kind !== 'merge' || edit?.isWholeForm || edit?.repeated.length === 0) return edit?.repeated ?? [];
+
+  // Release 0.7.0 names the repeated fields of any patch, and earlier releases do not say what their device showed.
+  const patch = editOf(operation);
+  const inState = (field: Field, at: number): boolean =>
+    digestAt(patch, field) === had[at] && !arrival.unseenOn(key).of(operation, field, had[at]).isChangedByDevice;
+  const repeated = edit?.repeated ?? leavesOf(patch).flatMap((field, at) => (inState(field, at) ? at : []));
+  const record = (): Fields | undefined => stateOf(arrival, part) ?? documentOn(arrival, part) ?? undefined;
+  return repeated.length > 0 && namesAll(patch, record()) ? repeated : [];
+}
+
+function namesAll(patch: Fields | undefined, record: Fields | undefined): boolean {
+  if (typeof patch === 'string' || typeof record !== 'object') return patch !== undefined;
+  return [...record].every(([name, member]) => namesAll(patch?.get(name), member));
 }
 
 /** What a patch stands for. */

@@ -192,13 +192,13 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
 
     test('rejects calls beyond the in-flight limit, and serves the others', async () => {
       const session = a.sessions.session({ timeoutMs: 60_000 });
-      const calls = await Promise.allSettled(Array.from({ length: 1_100 }, (_, i) => session.put('busy', `${i}`)));
+      const calls = await Promise.allSettled(Array.from({ length: 1_100 }, (_, i) => session.put(`busy/${i}`, '')));
       const failed = calls.filter((call) => call.status === 'rejected');
       // A replica that gets too little of a busy machine refuses more of them.
       expect(failed.length).toBeGreaterThanOrEqual(1_100 - 1_024);
       for (const { reason } of failed) expect(reason).toMatchObject({ name: 'BaristaError', code: 'ERR_OVERLOADED' });
       expect(failed.at(-1)?.reason.advice).toMatch(/^Await some of them/);
-      expect(await session.get('busy')).toMatchObject({ kind: 'found' });
+      expect(await session.get('busy/0')).toMatchObject({ kind: 'found' });
     });
 
     test('reports its guarantees; causal means all four', () => {

@@ -51,6 +51,8 @@ describe.each(['directory', 'backup'])('a copy of a %s', (how) => {
     await first.session().delete('order/1');
     await first.link('elsewhere', '127.0.0.1:1');
     await first.close();
+    // The till first finds nobody at the address.
+    await pause(6_000);
 
     const copy = await start({ listen: address });
     expect((await runHere(['status', '--at', address])).out).toMatch(/^copy /m);

@@ -26,6 +26,15 @@ export const WANTED = [
     matches: (it) => hasPair(it, (first) => first.verb === 'delete' || first.value?.dose === null, isPatch),
     diverges: true,
   },
+  {
+    changelog: 'Of two replicas whose clocks differ, the doubtful one errs towards late expiry',
+    matches: ({ aspect, before, now, moments }) =>
+      aspect === 'values' &&
+      Object.keys(now).length > Object.keys(before).length &&
+      moments.now.some(({ step }) => step.includes('slow clock')) &&
+      moments.now.some(({ step }) => step.at(-1)?.ttlMs !== undefined),
+    diverges: true,
+  },
 ];
 
 /** The writes on records up to a difference. None can explain a difference in traffic or in a call's result. */

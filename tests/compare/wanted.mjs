@@ -27,7 +27,7 @@ export const WANTED = [
     diverges: true,
   },
   {
-    changelog: 'Of two replicas whose clocks differ, the doubtful one errs towards late expiry',
+    changelog: 'If the clocks of two replicas differ, the doubtful one errs towards late expiry',
     matches: ({ aspect, before, now, moments }) =>
       aspect === 'values' &&
       Object.keys(now).length > Object.keys(before).length &&

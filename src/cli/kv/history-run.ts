@@ -39,7 +39,7 @@ export async function handleKeep(request: ClientRequest, { prefix, keepMs, json 
 
 function formatKept({ prefix, keepMs, sinceMs }: KeptHistory): string {
   const [unit, ms] = UNITS.find(([, it]) => keepMs % it === 0) ?? ['ms', 1];
-  return `${printable(JSON.stringify(prefix))} is kept for ${keepMs / ms}${unit}, since ${formatUtc(sinceMs)}`;
+  return `${printable(JSON.stringify(prefix))} is kept for ${keepMs / ms}${unit}, since ${formatUtc(Math.ceil(sinceMs / 1_000) * 1_000)}`;
 }
 
 export async function handleUndo(request: ClientRequest, task: UndoTask): Promise<number> {

@@ -139,10 +139,10 @@ export class HistoryHandler {
       const { plans, upTo } = planUndo(stored, request);
       const by = principal?.kind === 'user' ? { user: principal.name } : {};
       const writes = plans.flatMap(({ key, inverses }) =>
-        inverses.map(({ operation, undoes }) => {
+        inverses.map(({ operation, undoes, attempt }) => {
           // Every replica derives the same client ID, so a second undo anywhere is a retry of the first.
           const client = (UNDO_CLIENTS + hashText(undoes.toSorted().join()).toString(36)) as ClientId;
-          return { request: { client, clientTime: 1, key, operation, after: 0, needs: null, ...by }, undoes };
+          return { request: { client, clientTime: attempt, key, operation, after: 0, needs: null, ...by }, undoes };
         }),
       );
       if (!dryRun) this.#parts.acceptAll(writes);

@@ -17,6 +17,8 @@ import type { StoredHistory } from './stored.js';
 export interface Inverse {
   readonly operation: KvOperation;
   readonly undoes: readonly number[];
+  /** From 1. An undo that follows one without effect must not pass for a retry of it. */
+  readonly attempt: number;
 }
 
 /** The result of a replay without some writes. */
@@ -41,7 +43,9 @@ export class KeyUndo {
   readonly selected = new Map<number, Revision>();
   /** The IDs of the writes that earlier undos have covered. */
   readonly undone: ReadonlySet<number>;
-  /** True if one of those is selected. */
+  /** The number of earlier undos that have had no effect, because a write from elsewhere came before them. */
+  readonly #failures: number;
+  /** True if an undone write is selected. */
   readonly wasUndone: boolean;
   /** True if selected writes may be among revisions that were not read. */
   readonly isCut: boolean;
@@ -61,15 +65,33 @@ export class KeyUndo {
     this.key = key;
     this.cost = 1 + revisions.length + bytes / REVISION_BYTES;
     this.isCut = isCut && (revisions[0]?.acceptedMs ?? sinceMs) >= sinceMs;
-    this.undone = new Set(revisions.flatMap(({ undoes }) => undoes));
-    this.wasUndone = revisions.some((it) => isSelected(it) && this.undone.has(idOf(it)));
     this.#stored = stored;
     this.#steps = revisions.some(isSelected) ? stepsOf(stored, key, revisions) : [];
+    const failed = this.#failedUndos();
+    const standing = revisions.filter(({ undoes, write }) => undoes.length > 0 && !failed.has(nameOperation(write)));
+    this.#failures = failed.size;
+    this.undone = new Set(standing.flatMap(({ undoes }) => undoes));
+    this.wasUndone = revisions.some((it) => isSelected(it) && this.undone.has(idOf(it)));
     this.#ids = this.#steps.map(({ revision }) => revision && idOf(revision));
     for (const [at, { revision }] of this.#steps.entries()) {
       const id = this.#ids[at] as number;
       if (revision !== null && isSelected(revision) && !this.undone.has(id)) this.selected.set(id, revision);
     }
+  }
+
+  /** The names of the undos that have changed nothing at their position in the order. */
+  #failedUndos(): ReadonlySet<string> {
+    const failed = new Set<string>();
+    const folding = foldSteps(this.#stored, []);
+    const end = this.#steps.findLastIndex(({ revision }) => revision !== null && revision.undoes.length > 0) + 1;
+    for (const step of this.#steps.slice(0, end)) {
+      const date = dateOf(step.write);
+      const before = step.isCertain && step.revision?.undoes.length ? stateAt(folding, this.key, date) : null;
+      applyStep(folding, step);
+      if (before !== null && areSameStates(before, stateAt(folding, this.key, date)))
+        failed.add(nameOperation(step.write));
+    }
+    return failed;
   }
 
   /** Replays the key without these selected writes; null if the revisions do not account for its value. */
@@ -82,6 +104,7 @@ export class KeyUndo {
     const wanted = core.rules.machine.begin(actual.value(), actual.expires);
     const changes = new Changes();
     const increments: Inverse[] = [];
+    const attempt = this.#failures + 1;
 
     for (const [at, step] of this.#steps.entries().drop(start)) {
       const { operation } = step.write;
@@ -94,7 +117,7 @@ export class KeyUndo {
         if (isApplied && (previous === null || !areSameStates(previous, stateAt(actual, key, date))))
           changes.add(id, operation);
         if (isApplied && operation.kind === 'increment')
-          increments.push({ operation: { kind: 'increment', by: -operation.by }, undoes: [id] });
+          increments.push({ operation: { kind: 'increment', by: -operation.by }, undoes: [id], attempt });
       } else if (!this.#isCancelled(at)) {
         // A write that created the record, or that builds on one which only the mistake created, keeps its result.
         const found = previous === null ? undefined : valueIn(previous);
@@ -116,7 +139,7 @@ export class KeyUndo {
     for (const { operation } of increments) actual.apply(operation, today);
     if (increments.length === ids.size && sameBytes(actual.value(), valueIn(to) ?? bytesOf('0')))
       return { inverses: increments, superseded };
-    return { inverses: [{ operation: operationBetween(from, to, today), undoes: [...ids] }], superseded };
+    return { inverses: [{ operation: operationBetween(from, to, today), undoes: [...ids], attempt }], superseded };
   }
 
   /**

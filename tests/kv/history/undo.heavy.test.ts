@@ -332,3 +332,30 @@ test('a selection that the history does not cover, or that is malformed, is refu
     'ERR_OPTION',
   ]);
 });
+
+test.for([
+  ['a put, and a sale', 100, (it) => it.put('1', 5), (_, counters) => counters.increment('1', -1), 99],
+  ['a delete, and a sale', 100, (it) => it.delete('1'), (_, counters) => counters.increment('1', -1), 99],
+  ['a delete, and a patch', { x: 0, y: 0 }, (it) => it.delete('1'), (it) => it.merge('1', { y: 9 }), { x: 0, y: 9 }],
+])(
+  'an undo that a late write has cancelled is listed, and can be repeated: %s',
+  async ([, first, mistake, late, right]) => {
+    const { cluster, a, b, docs, counters, pass, heal, undo } = await openOffice();
+    await docs().put('1', first);
+    await pass();
+    cluster.partition(b);
+    await mistake(docs('ben'));
+    await cluster.advance(MINUTE);
+    await late(docs('eva', b), counters('eva', b));
+    await cluster.advance(MINUTE);
+    expect(await undo()).toEqual(['undone']);
+    await heal();
+    expect(await a.conflicts().toArray()).not.toEqual([]);
+
+    cluster.partition(b);
+    for (const at of [a, b]) expect(await undo(at)).toEqual(['undone']);
+    await heal();
+    expect(await undo()).toEqual(['already-undone']);
+    for (const at of [a, b]) expect(await docs('eva', at).get('1')).toEqual(right);
+  },
+);

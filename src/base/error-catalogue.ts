@@ -241,7 +241,8 @@ export const CATALOGUE = {
     when:
       'The write to restore or dismiss is in neither the log nor the conflict list: it was not made on that ' +
       'key, the same client overwrote it, or it was compacted. Or the kept history does not cover a time.',
-    advice: 'To restore it, put the value again. A conflict that is no longer listed does not need to be dismissed.',
+    advice:
+      'For a time, choose a later one, or keep history with `barista history --keep`. For a write, put its value again; it needs no dismissal.',
   },
   ERR_NOT_LOADED: {
     when: 'A device was asked for keys that it does not follow, or has not downloaded yet.',

@@ -50,7 +50,7 @@ ADVICE: Mapping[str, str] = {
     "ERR_FOLDED": "Restart the watch from 'start', which reports every key and then the changes, or from 'now'.",
     "ERR_PRUNED": "Merge without reading other keys, or create a cluster whose replicas are started with --history whole.",
     "ERR_PROCEDURE": "Check its name and version, or register it with barista server --procedures or replica.procedures.register. Blocked operations then resume automatically.",
-    "ERR_GONE": "To restore it, put the value again. A conflict that is no longer listed does not need to be dismissed.",
+    "ERR_GONE": "For a time, choose a later one, or keep history with `barista history --keep`. For a write, put its value again; it needs no dismissal.",
     "ERR_NOT_LOADED": "Follow a prefix of the keys, and connect to a server once.",
     "ERR_CONFLICT": "Compare it with the current value, and then retry or dismiss it.",
     "ERR_TOKEN": "Copy the complete token or cursor, or start without it.",

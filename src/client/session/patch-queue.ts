@@ -1,4 +1,4 @@
-import { bytesOf } from '../../base/byte-codec.js';
+import { bytesOf, textOf } from '../../base/byte-codec.js';
 import { succeed } from '../../base/outcome.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
 import { objectIn, valuesAt } from '../../kv/machine/json-fields.js';
@@ -119,8 +119,11 @@ function withinLimits(parts: Parts): Parts {
 /** Notes what a saved form has overwritten in the value to which its patch was applied. */
 export function noteOverwritten(patch: KvOperation, record: Seen): void {
   const saved = SAVED_FORMS.get(patch);
-  const current = objectIn(record ?? undefined);
-  if (saved === undefined || patch.kind !== 'merge' || !record || current === undefined) return;
+  if (saved === undefined || patch.kind !== 'merge' || !record) return;
+  // Usually nobody has changed the record since its form opened.
+  if (textOf(record) === saved.opened.json) return void OVERWRITTEN.delete(patch);
+  const current = objectIn(record);
+  if (current === undefined) return;
   const paths = overwrittenSince(saved.opened, fieldsIn(fittedPatch(patch.value, saved.form, record)), record);
   if (paths.length > 0) OVERWRITTEN.set(patch, bytesOf(valuesAt(current, paths)));
   else OVERWRITTEN.delete(patch);

@@ -1,16 +1,7 @@
 import { bytesOf, textOf } from '../../base/byte-codec.js';
 import { compareNumberTexts, isNumberText } from './decimal.js';
-import {
-  isArrayText,
-  isObjectText,
-  isTooDeep,
-  type JsonIn,
-  jsonIn,
-  patchedBy,
-  valuesOf,
-  withElement,
-  withMember,
-} from './json-text.js';
+import { changed, jsonOf } from './json-bytes.js';
+import { isArrayText, isObjectText, isTooDeep, patchedBy, valuesOf, withElement, withMember } from './json-text.js';
 import type { Merge } from './merge.js';
 
 /*
@@ -97,24 +88,4 @@ export function nameOfExact(procedure: string): string {
 /** The procedure whose exact form has this name; undefined if there is none. */
 export function exactUnder(name: string): string | undefined {
   return BY_EXACT_NAME.get(name);
-}
-
-/** The next merge of a replay begins with this value, which need not be decoded and validated again. */
-let lastResult: { readonly bytes: Uint8Array; readonly text: JsonIn } | null = null;
-
-/**
- * Applies `change` to the JSON in `current` and keeps the white space around it. Undefined if `current` is not JSON, or
- * nothing changes.
- */
-function changed(current: Uint8Array, change: (json: string) => string | undefined): Uint8Array | undefined {
-  const there = current === lastResult?.bytes ? lastResult.text : jsonOf(current);
-  const json = there === undefined ? undefined : change(there.json);
-  if (there === undefined || json === undefined) return UNCHANGED;
-  lastResult = { bytes: bytesOf(`${there.before}${json}${there.after}`), text: { ...there, json } };
-  return lastResult.bytes;
-}
-
-function jsonOf(bytes: Uint8Array): JsonIn | undefined {
-  const text = textOf(bytes);
-  return text === null ? undefined : jsonIn(text);
 }

@@ -1,12 +1,12 @@
-import { textOf } from '../../base/byte-codec.js';
 import { pointerOf } from '../../base/fields.js';
-import { isObjectText, isTooDeep, jsonIn, valuesOf } from './json-text.js';
+import { jsonOf } from './json-bytes.js';
+import { isObjectText, isTooDeep, valuesOf, type Wanted } from './json-text.js';
 
 /* Selects and copies the fields of JSON objects. It works on their text, so no number is rounded. */
 
 /** The text of the object that a value holds; undefined for any other value, and for one that is nested too deeply. */
 export function objectIn(value: Uint8Array | undefined): string | undefined {
-  const json = value && jsonIn(textOf(value) ?? '')?.json;
+  const json = value && jsonOf(value)?.json;
   return isObjectText(json) && !isTooDeep(json) ? json : undefined;
 }
 
@@ -78,8 +78,8 @@ export function joinedPatch(earlier: string | undefined, later: string): string 
 
 export type Member = readonly [name: string, json: string | undefined];
 
-export function membersIn(json: string | undefined): ReadonlyMap<string, string> {
-  return isObjectText(json) ? valuesOf(json) : new Map();
+export function membersIn(json: string | undefined, wanted?: Wanted): ReadonlyMap<string, string> {
+  return isObjectText(json) ? valuesOf(json, wanted) : new Map();
 }
 
 /** Omits the members without a value. Undefined if none is left. */

@@ -1,7 +1,7 @@
 import { bytesOf, textOf } from '../../base/byte-codec.js';
 import { type Field, type Fields, hasField, leavesOf, pointerOf, valueAt } from '../../base/fields.js';
 import { joinedPatch, type Member, membersIn, objectIn, objectOf } from './json-fields.js';
-import { isObjectText } from './json-text.js';
+import { isObjectText, type Wanted } from './json-text.js';
 import { differencesOf } from './kv-edits.js';
 import { fieldsIn } from './kv-fields.js';
 
@@ -54,8 +54,9 @@ export function completed(patch: string, { edited, whole = [] }: Form, current: 
 
     const isUnit = isInWhole || whole.includes(pointerOf(path));
     const members = membersIn(own);
-    const ofForm = membersIn(form);
-    const present = membersIn(there);
+    const wanted = isUnit ? undefined : members;
+    const ofForm = membersIn(form, wanted);
+    const present = membersIn(there, wanted);
     const others = isUnit ? [...present.keys()].filter((name) => !members.has(name) && !ofForm.has(name)) : [];
     const fitted = [...members].map(
       ([name, it]): Member => [name, completedAt([...path, name], it, ofForm.get(name), present.get(name), isUnit)],
@@ -88,19 +89,20 @@ export interface Opened {
 
 /** The paths of a patch's fields that have changed since its form opened, to another value than the patch gives them. */
 export function overwrittenSince(opened: Opened, patch: Fields | undefined, record: Uint8Array): readonly Path[] {
-  const before = fieldsOfText(opened.json);
+  const wanted = typeof patch === 'object' && patch.size > 0 ? patch : undefined;
+  const before = fieldsOfText(opened.json, wanted);
   const changedIn = (current: Fields | undefined, fields: readonly Field[]): readonly Field[] =>
     fields.filter(
       (it) => !hasField(current, it) && differencesOf(valueAt(before, it), valueAt(current, it)).length > 0,
     );
-  const changed = changedIn(fieldsIn(record), leavesOf(patch));
+  const changed = changedIn(fieldsIn(record, wanted), leavesOf(patch));
   // A default that the schema has filled in is in the form, but not in the record. Nobody has removed it.
   const reopened = changed.length === 0 ? undefined : opened.reopened(record);
   return (reopened === undefined ? changed : changedIn(fieldsOfText(reopened), changed)).map(({ path }) => path);
 }
 
-export function fieldsOfText(json: string): Fields | undefined {
-  return fieldsIn(bytesOf(json));
+export function fieldsOfText(json: string, wanted?: Wanted): Fields | undefined {
+  return fieldsIn(bytesOf(json), wanted);
 }
 
 function lastNameOf(pointer: string): string {

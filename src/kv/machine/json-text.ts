@@ -57,9 +57,16 @@ export function isArrayText(json: string | undefined): json is string {
   return json?.startsWith('[') === true;
 }
 
-/** Maps each name in an object to its value. A name that occurs twice has its last value, as in every JSON parser. */
-export function valuesOf(object: string): ReadonlyMap<string, string> {
-  return new Map(membersOf(object).members.map(({ name, value }) => [name, value]));
+/** The names of the members that a caller needs. */
+export type Wanted = Pick<ReadonlySet<string>, 'has'>;
+
+/**
+ * Maps each name in an object, or each `wanted` one, to its value. A name that occurs twice has its last value, as in every
+ * JSON parser.
+ */
+export function valuesOf(object: string, wanted?: Wanted): ReadonlyMap<string, string> {
+  const members = membersOf(object, wanted).members.filter(({ name }) => wanted?.has(name) !== false);
+  return new Map(members.map(({ name, value }) => [name, value]));
 }
 
 /** Like `valuesOf` for one name, without the cost of a map. */
@@ -142,7 +149,7 @@ function indentOf(members: readonly Member[]): string {
  * Splits an object. With `wanted`, adjacent members of other names are not split, except the last of the object. They count as
  * one member, with the name of the first, so a patch of a large object costs little more than a scan.
  */
-function membersOf(object: string, wanted?: Pick<ReadonlySet<string>, 'has'>): ObjectText {
+function membersOf(object: string, wanted?: Wanted): ObjectText {
   const members: Member[] = [];
   let from = 1;
   /** The first of the members that are being passed over. */

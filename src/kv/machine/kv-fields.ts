@@ -1,6 +1,7 @@
 import { textOf } from '../../base/byte-codec.js';
 import type { Fields } from '../../base/fields.js';
-import { isTooDeep, jsonIn, parseJson, valuesOf } from './json-text.js';
+import { jsonOf } from './json-bytes.js';
+import { isTooDeep, parseJson, valuesOf, type Wanted } from './json-text.js';
 import { isPatch } from './kv-conflicts.js';
 import type { KvOperation } from './kv-operation.js';
 
@@ -21,13 +22,14 @@ export function fieldsOf(operation: KvOperation): Fields | undefined {
 }
 
 /** Undefined if the value is not JSON. One that is nested too deeply counts as a single field. */
-export function fieldsIn(value: Uint8Array): Fields | undefined {
-  const json = jsonIn(textOf(value) ?? '')?.json;
-  return json === undefined || isTooDeep(json) ? json : parsed(json);
+export function fieldsIn(value: Uint8Array, wanted?: Wanted): Fields | undefined {
+  const json = jsonOf(value)?.json;
+  return json === undefined || isTooDeep(json) ? json : parsed(json, wanted);
 }
 
-function parsed(json: string): Fields {
-  if (json.startsWith('{')) return new Map(Array.from(valuesOf(json), ([name, member]) => [name, parsed(member)]));
+function parsed(json: string, wanted?: Wanted): Fields {
+  if (json.startsWith('{'))
+    return new Map(Array.from(valuesOf(json, wanted), ([name, member]) => [name, parsed(member)]));
   return !json.startsWith('"') && LONG_NUMBER.test(json) ? json : JSON.stringify(JSON.parse(json));
 }
 

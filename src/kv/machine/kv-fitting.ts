@@ -1,9 +1,10 @@
 import { bytesOf, concatBytes, textOf } from '../../base/byte-codec.js';
 import { pointerOf } from '../../base/fields.js';
 import { isObject } from '../../base/is-object.js';
+import { jsonOf } from './json-bytes.js';
 import { membersIn, objectIn, objectOf } from './json-fields.js';
 import { FORM_FIELDS_MAX, type Form, fittedPatch, isNested } from './json-forms.js';
-import { isArrayText, isObjectText, isTooDeep, jsonIn, parseJson, withElementBefore } from './json-text.js';
+import { isArrayText, isObjectText, isTooDeep, parseJson, withElementBefore } from './json-text.js';
 import type { Fit, KvOperation } from './kv-operation.js';
 
 /*
@@ -24,7 +25,7 @@ export function fitOfForm(patch: Uint8Array, { edited, whole = [] }: Form): Fit 
   const text = objectIn(patch);
   if (text === undefined || !isNested(text)) return undefined;
   const own = membersIn(text);
-  const objects = objectOf([...membersIn(edited)].filter(([name]) => isObjectText(own.get(name))));
+  const objects = objectOf([...membersIn(edited, own)].filter(([name]) => isObjectText(own.get(name))));
   return objects === undefined ? undefined : { edited: objects, ...(whole.length > 0 && { whole }) };
 }
 
@@ -69,8 +70,9 @@ export function fitted(patch: Uint8Array, fit: Fit, current: Uint8Array | undefi
   const createsPartial = (own: string | undefined, there: string | undefined, path: readonly string[]): boolean => {
     if (!isObjectText(own)) return false;
     if (!isObjectText(there) && partial.includes(pointerOf(path))) return true;
-    const present = membersIn(there);
-    return [...membersIn(own)].some(([name, it]) => createsPartial(it, present.get(name), [...path, name]));
+    const members = membersIn(own);
+    const present = membersIn(there, members);
+    return [...members].some(([name, it]) => createsPartial(it, present.get(name), [...path, name]));
   };
   if (partial.length > 0 && createsPartial(objectIn(patch), objectIn(current), [])) return undefined;
   return edited === undefined ? patch : fittedPatch(patch, { edited, whole }, current);
@@ -78,7 +80,7 @@ export function fitted(patch: Uint8Array, fit: Fit, current: Uint8Array | undefi
 
 /** Inserts an element before the last `count` of a list; undefined if either is not valid. */
 export function inserted(element: Uint8Array, count: number, list: Uint8Array = bytesOf('[]')): Uint8Array | undefined {
-  const [own, there] = [element, list].map((it) => jsonIn(textOf(it) ?? ''));
+  const [own, there] = [element, list].map(jsonOf);
   if (own === undefined || there === undefined || !isArrayText(there.json) || isTooDeep(there.json)) return undefined;
   return bytesOf(`${there.before}${withElementBefore(there.json, own.json, count)}${there.after}`);
 }

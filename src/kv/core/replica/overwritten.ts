@@ -9,6 +9,16 @@ type Accepted = Extract<WriteReply, { kind: 'accepted' }>;
 /** It leaves room for a batch of small patches of large records. */
 const FOUND_BYTES_MAX = 4 * BATCH_BYTES_MAX;
 
+/** False if the write, which is not logged yet, is sure to find the values that its client has read. */
+export function mayOverwrite<Op, Value>({ rules, histories }: WriteLog<Op, Value>, request: Submission<Op>): boolean {
+  return partsOf(request).some(({ key, operation }) => {
+    const read = rules.machine.digestReadBy(operation);
+    if (read === null) return false;
+    const current = histories.cachedValueOf(key);
+    return current === undefined || rules.machine.digest(current.value) !== read;
+  });
+}
+
 /**
  * Adds to a reply the values to which the write was applied, if its client has read others. Another write may come between
  * the read and the write of a session, and the session must learn what it has overwritten.

@@ -30,6 +30,7 @@ const BENCHES = [
 
 /** Run only when named, because they take many minutes and gigabytes, or measure nothing. */
 const BY_NAME = [
+  'breadth',
   'kept-history',
   'limited',
   'links',

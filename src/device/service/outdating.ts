@@ -1,9 +1,9 @@
 import { bytesOf, isBytes, sameBytes, textOf } from '../../base/byte-codec.js';
 import { type Field, type Fields, hasField, leavesOf, pointerOf, valueAt } from '../../base/fields.js';
 import type { BatchPart } from '../../kv/core/messages/messages.js';
+import { jsonOf } from '../../kv/machine/json-bytes.js';
 import { objectIn, patchBetween, patchWith, withFieldsOf } from '../../kv/machine/json-fields.js';
 import { type Form, fittedPatch } from '../../kv/machine/json-forms.js';
-import { jsonIn } from '../../kv/machine/json-text.js';
 import { checkOperation, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
 import { dismissed, PATCH_EXISTING } from '../../kv/machine/kv-conflicts.js';
@@ -309,7 +309,7 @@ function documentOn(arrival: Arrival, { key, operation }: Part): Fields | null |
 function patchOf(patch: Merge, kept: readonly Written[]): Merge {
   if (kept.length === leavesOf(editOf(patch)).length) return patch;
   const pointers = new Set(kept.map(({ field }) => pointerOf(field.path)));
-  const json = patchWith((it) => pointers.has(it), jsonIn(textOf(patch.value) ?? '')?.json ?? '{}');
+  const json = patchWith((it) => pointers.has(it), jsonOf(patch.value)?.json ?? '{}');
   return { kind: 'merge', procedure: patch.procedure, value: bytesOf(json ?? '{}'), expects: null };
 }
 

@@ -1,10 +1,10 @@
-import { textOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { quoted } from '../../base/printable.js';
 import { MERGE_PATCH, MERGE_PATCH_EXISTING } from '../../client/session/operations.js';
 import { EXACT_PROCEDURES } from '../../kv/machine/exact-procedures.js';
-import { isTooDeep, jsonIn } from '../../kv/machine/json-text.js';
+import { jsonOf } from '../../kv/machine/json-bytes.js';
+import { isTooDeep } from '../../kv/machine/json-text.js';
 import { checkOperation, type KvOperation } from '../../kv/machine/kv.js';
 import { HttpError, readBody, type WebCall } from './http.js';
 
@@ -26,7 +26,7 @@ export async function readPatch({ request, response, query }: WebCall, holds: (b
   const body = await readBody(request, valueBytesMax, holds);
   // Some editors on Windows begin a file with a byte order mark.
   const value = body.subarray(body.subarray(0, 3).toString() === '\ufeff' ? 3 : 0);
-  const json = jsonIn(textOf(value) ?? '')?.json;
+  const json = jsonOf(value)?.json;
   if (json === undefined) throw new HttpError(400, 'ERR_INVALID_VALUE', 'the patch is not JSON in UTF-8');
   if (isTooDeep(json)) throw new HttpError(400, 'ERR_INVALID_VALUE', 'the patch is nested too deeply');
   const procedure = create === 'true' ? MERGE_PATCH : MERGE_PATCH_EXISTING;

@@ -64,7 +64,7 @@ test.for([
   expect([...keys].filter((key) => key.startsWith('\u0000'))).toEqual([]);
 });
 
-test('a device is told the conflicts only of keys that it may read', async () => {
+test('a device receives conflicts only for keys that it may read', async () => {
   const hub = await webReplica(granting(['menu/']));
   const pad = await deviceAt(hub.web, { follow: ['menu/'] });
   await pad.synced();

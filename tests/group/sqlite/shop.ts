@@ -93,7 +93,9 @@ export class Shop extends Servers {
     expect((await this.barista('group', 'status')).status).toBe(1);
     expect(await this.statusOf(id, '/ready')).toBe(kind === 'writes-wait' ? 200 : 503);
     expect(await this.statusOf(id, '/quorum')).toBe(503);
-    expect((await this.page(id, '/metrics')).text).toMatch(new RegExp(`symptom="${kind}"[^ ]* [1-9]`));
+    // Damage is reported at once, so it may have lasted for less than a second.
+    const [, seconds] = (await this.page(id, '/metrics')).text.match(new RegExp(`symptom="${kind}"[^ ]* (.+)`));
+    expect(Number(seconds)).toBeGreaterThan(0);
   }
 
   untilHealthy() {

@@ -8,7 +8,9 @@
 export const WANTED = [
   {
     changelog: 'A `merge` writes every field that it names',
-    matches: (it) => writesOf(it).some(isWholeMerge) && writesOf(it).some(({ isDevice }) => isDevice),
+    matches: (it) =>
+      (writesOf(it).some(isWholeMerge) && writesOf(it).some(({ isDevice }) => isDevice)) ||
+      writesOf(it).some((write) => isPatch(write) && 'by' in write.value),
     diverges: true,
   },
   {
@@ -18,12 +20,30 @@ export const WANTED = [
         it,
         (first) => first.isDevice && ['put', 'checkAndPut', 'delete'].includes(first.verb),
         () => true,
-      ),
+      ) || hasPair(it, isPatch, isRemoval),
+    diverges: true,
+  },
+  {
+    // In 0.8.0, a slow shop that restarts after a cut transfer stamps its next write before the office's earlier ones.
+    changelog: 'The write that was made later wins',
+    matches: (it) =>
+      ['open shop slow clock', 'link shop cut', 'restart shop'].every((line) =>
+        it.moments.now.some(({ step }) => step.join(' ') === line),
+      ) && writesOf(it).some(({ node }) => node === 'shop'),
     diverges: true,
   },
   {
     changelog: 'A patch no longer brings a removed record back as a fragment',
-    matches: (it) => hasPair(it, (first) => first.verb === 'delete' || first.value?.dose === null, isPatch),
+    matches: (it) => hasPair(it, (first) => isRemoval(first) || first.options?.ttlMs !== undefined, isPatch),
+    diverges: true,
+  },
+  {
+    changelog: "A session's patch that revives a deleted record is listed",
+    matches: (it) =>
+      it.aspect === 'conflicts' &&
+      it.now.length > it.before.length &&
+      it.now.some(({ kind, rule }) => kind === 'merge' && rule === 'late') &&
+      writesOf(it).some(isRemoval),
     diverges: true,
   },
   {
@@ -41,11 +61,12 @@ export const WANTED = [
 function writesOf({ aspect, moments }) {
   if (!['values', 'absent', 'conflicts', 'problems'].includes(aspect)) return [];
   return moments.now
-    .map(({ step: [verb, node, key, value] }) => ({
+    .map(({ step: [verb, node, key, value, options] }) => ({
       verb,
       node,
       key,
       value,
+      options,
       isDevice: ['ana', 'ben', 'tablet'].includes(node),
     }))
     .filter(({ key }) => key === '1' || key === '2');
@@ -53,6 +74,10 @@ function writesOf({ aspect, moments }) {
 
 function isWholeMerge({ verb, value }) {
   return (verb === 'merge' || verb === 'batch') && ['gate', 'by', 'dose'].every((name) => name in value);
+}
+
+function isRemoval({ verb, value }) {
+  return verb === 'delete' || value?.dose === null;
 }
 
 function isPatch({ verb, isDevice }) {

@@ -113,7 +113,8 @@ export class Appender {
       parts.length === 1 && compared[0]?.edit?.isStale ? (parts[0] as Part)[2] : Number.POSITIVE_INFINITY;
     const overwrites = parts.some(([, { kind }, saw]) => saw > 0 && ['put', 'delete', 'merge'].includes(kind));
     // A time before the last contact shows that the clock was reset, so the time is estimated when the write is sent.
-    const made = meta.contact > 0 && at + offset >= meta.contact - 1_000 ? at + offset : 0;
+    // So it is while the server's time is disputed, since the offset is then more likely to change than the clock.
+    const made = meta.contact > 0 && !meta.disputed && at + offset >= meta.contact - 1_000 ? at + offset : 0;
     const had = compared.some((it) => it.had.length > 0) ? compared.map((it) => it.had) : undefined;
     const edits = editsOf(parts, compared);
     return {

@@ -278,13 +278,21 @@ export class Download {
   #updateOf(welcome: Welcome, server: string, end: StateEnd, more: Partial<Meta>): Update | null {
     const store = this.#store;
     const { meta, outbox } = store;
-    const { cursor, mark, time, ahead, droppable = time } = end;
+    const { cursor, mark, time, ahead, droppable = time, disputed } = end;
     const { prefixes, kept, denied, cluster } = welcome;
     const loaded = outermost([...kept, ...prefixes.filter((prefix) => !this.#filling.has(prefix))]);
     const filling = nextFilling(meta, more.version as string, [...this.#filling], this.#changes.values());
     const added = problemsOfState(store, welcome, end, this.#lost).filter(({ id }) => !store.problems.has(id));
     const { problems, dismissed } = problemChanges(store, added, this.#ends);
-    const facts = { cluster, servers: withServer(meta, server), loaded, denied, mark: mark.number, tag: mark.tag };
+    const facts = {
+      cluster,
+      servers: withServer(meta, server),
+      loaded,
+      denied,
+      mark: mark.number,
+      tag: mark.tag,
+      disputed,
+    };
     const before = [pick(meta, facts), meta.cursor?.seen, meta.filling?.prefixes];
     const isSame = JSON.stringify([facts, cursor.seen, filling?.prefixes]) === JSON.stringify(before);
     // A stored state gets a new version, which makes every other tab that syncs reconnect and store a state of its own. If

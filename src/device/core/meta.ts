@@ -85,6 +85,8 @@ export interface Meta {
   readonly ahead: number;
   /** The last `StateEnd.droppable`. Absent: `contact`. */
   readonly droppable?: number;
+  /** The last `StateEnd.disputed`. */
+  readonly disputed?: true | undefined;
 }
 
 /** Adds the address of a server to `Meta.servers`. */

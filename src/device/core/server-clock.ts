@@ -25,6 +25,8 @@ export class ServerClock {
   #origin: number | null = null;
   /** The last step, if it was taken for a sleep; else 0. */
   #slept = 0;
+  /** The clock has shown each time from this one on only after its last step, and in this run. */
+  #unbrokenFrom = Number.POSITIVE_INFINITY;
 
   constructor(parts: ServerClockParts) {
     this.#parts = parts;
@@ -39,6 +41,12 @@ export class ServerClock {
   /** True if other tabs, or the next start, would use an outdated offset. */
   get isUnstored(): boolean {
     return Math.abs(this.offset - this.#stored) > STEP_MS;
+  }
+
+  /** True if the device's clock is known not to have stepped since it showed `at`. */
+  isUnbrokenSince(at: number): boolean {
+    this.check();
+    return at >= this.#unbrokenFrom;
   }
 
   /** A time for measuring a round trip. */
@@ -66,6 +74,8 @@ export class ServerClock {
     const { clock, steady, stored } = this.#parts;
     const origin = steady === undefined ? 0 : clock.now() - steady();
     const step = Math.round(origin - (this.#origin ?? origin));
+    if (steady !== undefined && (this.#origin === null || Math.abs(step) > STEP_MS))
+      this.#unbrokenFrom = Math.floor(clock.now()) - Math.min(step, 0);
     const before = this.#stored;
     const proposed = this.#proposed;
     this.#origin = origin;

@@ -63,12 +63,14 @@ export function dateMadeOf<Op>(write: Write<Op>): number {
 
 /**
  * Corrects the `estimate` of the accept time at `date`, so that it follows the writes that were made by then, and
- * precedes the others. The estimate is wrong if accept times have jumped since, or were ahead and no longer are.
+ * precedes the others. The estimate is wrong if accept times have jumped since, or were ahead and no longer are. Only
+ * plausible dates count, since one from a wrong clock would be worse than the estimate.
  */
 export function placedByDate<Op>(
   estimate: number,
   date: number,
   entries: readonly { readonly base: Write<Op> | null; readonly history: History<Op> }[],
+  isPlausible: (write: Write<Op>) => boolean,
 ): number {
   let least = 0;
   let most = estimate;
@@ -78,7 +80,7 @@ export function placedByDate<Op>(
     for (let at = history.length - 1; at >= -1; at--) {
       const other = at < 0 ? base : (history.at(at) as Write<Op>);
       if (other === null || other.acceptTime <= from) break;
-      if (madeOf(other) <= MADE_MIN) continue;
+      if (madeOf(other) <= MADE_MIN || !isPlausible(other)) continue;
       if (dateMadeOf(other) <= date) least = Math.max(least, madeOf(other));
       else most = Math.min(most, madeOf(other) - 1);
     }

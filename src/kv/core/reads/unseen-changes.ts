@@ -241,7 +241,11 @@ export class UnseenChanges<Op, Value> {
    * The writes on a key that may decide where a client's write of this `date` stands, in order. Those up to the accept time
    * `from` do not, and neither does the older part of the client's last run.
    */
-  deciding(key: string, client: ClientId, date: number, from: number): History<Op> {
+  deciding(
+    key: string,
+    client: ClientId,
+    { date, from, isPlausible }: { date: number; from: number; isPlausible: (write: Write<Op>) => boolean },
+  ): History<Op> {
     const { storage, histories, order } = this.#log;
     const history = storage.view(key);
     const end = histories.endOfLaterMade({ key, client }, from);
@@ -254,7 +258,7 @@ export class UnseenChanges<Op, Value> {
     const last = history.at(end - 1) as Write<Op>;
     let known = this.#orders.get(index);
     if (known === undefined || known.end !== end || known.start > start || !hasSameStamp(known.last, last)) {
-      known = { start, end, last, order: new MadeOrder(history.slice(start, end)) };
+      known = { start, end, last, order: new MadeOrder(history.slice(start, end).filter(isPlausible)) };
       this.#orders.set(index, known);
     }
     return [

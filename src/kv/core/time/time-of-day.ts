@@ -146,6 +146,13 @@ export class TimeOfDay {
     return plus(now, this.#tally.agreed);
   }
 
+  /** True if the known clocks differ, and are too few to vote. The time of day may then jump when one is corrected. */
+  isDisputed(now: number): boolean {
+    this.check(now);
+    const { agreed, earliest, latest } = this.#tally;
+    return agreed === null && (latest ?? 0) - (earliest ?? 0) > CLOCK_ERROR_MS;
+  }
+
   /** The time from which a new time to live counts, so that a slow clock does not shorten it; null if none is known. */
   startOfLife(now: number): number | null {
     return this.agreed(now) ?? plus(now, this.#tally.latest) ?? this.at(now);

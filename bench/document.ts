@@ -96,7 +96,7 @@ function rewrite(page: string, begin: string, render: (result: Result) => string
   writeFileSync(pathOf(page), after);
 }
 
-for (const page of ['bench/README.md', 'docs/PERFORMANCE.md']) rewrite(page, '<!-- bench ([\\w-]+) -->\\n', tableOf);
+rewrite('docs/PERFORMANCE.md', '<!-- bench ([\\w-]+) -->\\n', tableOf);
 rewrite('docs/PERFORMANCE.md', '<!-- headlines -->\\n', headlines);
 rewrite('README.md', '<!-- share (link-stories) -->', linkShare);
 rewrite('README.md', '<!-- throughput -->', throughput);

@@ -146,6 +146,9 @@ export const THIN_EXCHANGE_BYTES_PER_MS = 1_000;
 export const SPEED_WINDOW_MS = 400;
 export const THIN_KEPT_MS = 30_000;
 
+/** For this long after a download that beat the second rate, slower ones are put down to a busy server. */
+export const FAST_KEPT_MS = 30_000;
+
 /** The size of the fragments of a large message to a hub or from a device. The server confirms each. */
 export const FRAGMENT_BYTES = 8 * 1024;
 

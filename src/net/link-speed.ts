@@ -1,4 +1,5 @@
 import {
+  FAST_KEPT_MS,
   LARGE_REQUEST_BYTES_MIN,
   SPEED_WINDOW_MS,
   THIN_ARRIVAL_BYTES_PER_MS,
@@ -57,6 +58,8 @@ export class LinkSpeed {
   #last = { at: 0, idle: 0 };
   /** When the link stops counting as thin, unless it proves so again; null if it does not. */
   #thinUntil: number | null = null;
+  /** Until when a fast exchange shows that slow replies wait for the server, and not for the link. */
+  #fastUntil = 0;
 
   constructor(clocks: SpeedClocks = CLOCKS) {
     this.#clocks = clocks;
@@ -76,13 +79,18 @@ export class LinkSpeed {
     if (before !== null && this.#arrival.add(bytes, idle - before)) this.#noteThin();
   }
 
-  /** Records the reply to a call that carries a batch. `bytes` is the size of both. */
-  exchanged(bytes: number, sentAt: number): void {
+  /** Records the reply to a call that carries a batch. */
+  exchanged(requestBytes: number, replyBytes: number, sentAt: number): void {
+    const bytes = requestBytes + replyBytes;
     if (bytes < SMALL_BATCH.bytesMin) return;
     const [at, idle] = [this.#clocks.now(), this.#clocks.idle()];
     if (bytes < LARGE_REQUEST_BYTES_MIN && at - sentAt < SMALL_BATCH.msMin) return;
     const waitedMs = Math.min(at - Math.max(sentAt, this.#last.at), idle - this.#last.idle);
     this.#last = { at, idle };
+    if (replyBytes >= Math.max(LARGE_REQUEST_BYTES_MIN, THIN_EXCHANGE_BYTES_PER_MS * (at - sentAt)))
+      this.#fastUntil = at + FAST_KEPT_MS;
+    // If the link has become thin since, the arrival of its replies shows that.
+    if (at < this.#fastUntil && replyBytes > requestBytes) return;
     if (this.#exchange.add(bytes, waitedMs)) this.#noteThin();
   }
 

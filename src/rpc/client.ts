@@ -338,7 +338,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   /** Updates the connection's round-trip time, and whether the server reports progress. */
   #learn(call: PendingCall, replyBytes: number): void {
     if (call.bytes + replyBytes >= LARGE_REQUEST_BYTES_MIN) this.#cuts.forget();
-    if (call.method.usesDeltas && !call.isLongPoll) this.#learnOfLink(call.bytes + replyBytes, call.sentAt);
+    if (call.method.usesDeltas && !call.isLongPoll) this.#learnOfLink(call, replyBytes);
     this.#reportsProgress = (this.#header.flags & REPORTS_PROGRESS) !== 0;
     if (call.method.name === 'importBatch') this.#timeout.pushed(performance.now());
     if (call.bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(-1, -call.bytes);
@@ -349,9 +349,9 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     }
   }
 
-  #learnOfLink(bytes: number, sentAt: number): void {
+  #learnOfLink({ bytes, sentAt }: PendingCall, replyBytes: number): void {
     const now = performance.now();
-    this.#socket?.speed.exchanged(bytes, sentAt);
+    this.#socket?.speed.exchanged(bytes, replyBytes, sentAt);
     if (now - sentAt >= QUEUED_REPLY_MS_MIN) this.#queuedUntil = now + QUEUED_KEPT_MS;
   }
 

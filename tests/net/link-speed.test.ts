@@ -16,7 +16,7 @@ function nearLink() {
         time.idle += (idlePart * BATCH_BYTES) / 16 / bytesPerMs;
         if (direction === 'down') speed.received(BATCH_BYTES / 16, part < 16);
       }
-      speed.exchanged(BATCH_BYTES, sentAt);
+      speed.exchanged(direction === 'up' ? BATCH_BYTES : 100, direction === 'up' ? 100 : BATCH_BYTES, sentAt);
     }
   };
   return { speed, carry, time };
@@ -46,9 +46,41 @@ test.each([
   while (time.now < 2_000) {
     time.now += tookMs;
     time.idle += tookMs;
-    speed.exchanged(2_300, time.now - tookMs);
+    speed.exchanged(2_200, 100, time.now - tookMs);
   }
   expect(speed.compresses).toBe(isCompressed);
+});
+
+/** Two seconds of replies that each arrive in one piece, 200 ms after their request. */
+function awaitReplies({ speed, time }) {
+  for (let reply = 0; reply < 10; reply++) {
+    time.now += 200;
+    time.idle += 200;
+    speed.received(20_000, false);
+    speed.exchanged(100, 20_000, time.now - 200);
+  }
+}
+
+test('a fast link is not compressed because its server is busy', () => {
+  const link = nearLink();
+  link.carry('down', 125_000);
+  awaitReplies(link);
+  expect(link.speed.compresses).toBe(false);
+});
+
+test('slow replies count again once the link has not been fast for 30 seconds', () => {
+  const link = nearLink();
+  link.carry('down', 125_000);
+  link.time.now += 30_000;
+  awaitReplies(link);
+  expect(link.speed.compresses).toBe(true);
+});
+
+test.each(['down', 'up'] as const)('a fast link that becomes thin is compressed: %s', (direction) => {
+  const { speed, carry } = nearLink();
+  carry('down', 125_000);
+  carry(direction, 125);
+  expect(speed.compresses).toBe(true);
 });
 
 test('a link that was thin for a moment is not compressed for good', () => {

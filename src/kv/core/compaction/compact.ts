@@ -3,6 +3,7 @@ import { assert } from '../../../base/outcome.js';
 import { buildBase, expiredBase, SPARED_MAX, stillDropped } from '../bases/bases.js';
 import { hasImpliedPredecessor } from '../keys/causality.js';
 import { Effects, setsValue } from '../keys/effects.js';
+import { isIncrement, summed } from '../keys/increments.js';
 import { positionOf, startAt, startOf } from '../keys/key-history.js';
 import { isOverruled, isPutOrDelete, madeOf, overruled } from '../keys/overruling.js';
 import { isIncluded } from '../keys/summary.js';
@@ -21,6 +22,9 @@ import { hasSameStamp, stampOf, type Write } from '../model/write.js';
  */
 const WIDE_KEYS = 64;
 const FREE_WRITES = 7;
+
+/** An increment that is summed costs about this share of another write, and counts as much towards the size of a step. */
+const SUMMED_SHARE = 1 / 2;
 
 export type KeepsExpired<Op> = ((base: Write<Op>) => boolean) | undefined;
 
@@ -76,7 +80,8 @@ interface Step<Op> {
   readonly more: boolean;
 }
 
-function dueWrites<Op, Value>(log: WriteLog<Op, Value>, { upTo, waits }: Extent<Op>): Step<Op> {
+function dueWrites<Op, Value>(log: WriteLog<Op, Value>, extent: Extent<Op>): Step<Op> {
+  const { upTo, waits } = extent;
   const { compactionWrites, compactionBytes } = log.limits;
   const merge = new RunMerge<Op>(log.order);
   for (const origin of log.storage.origins()) {
@@ -84,7 +89,8 @@ function dueWrites<Op, Value>(log: WriteLog<Op, Value>, { upTo, waits }: Extent<
   }
   const due: Write<Op>[] = [];
   const collisions = new Collisions(log);
-  const rewritten = new Set<string>();
+  /** By each key whose base is rewritten, whether its writes so far can be summed. */
+  const rewritten = new Map<string, boolean>();
   const counts = new Map<string, number>();
   let free = 0;
   let bytes = 0;
@@ -105,12 +111,17 @@ function dueWrites<Op, Value>(log: WriteLog<Op, Value>, { upTo, waits }: Extent<
     const count = counts.get(write.key) ?? 0;
     counts.set(write.key, count + 1);
     const isFurther = count > 0 && count <= FREE_WRITES && counts.size >= WIDE_KEYS;
+    const wasSummed = rewritten.get(write.key);
+    let isSummed = (wasSummed ?? count === 0) && maySum(log, write, extent);
+    if (wasSummed === undefined && !log.rules.machine.isBlind(write.operation)) {
+      // An operation of a few bytes rewrites the whole base, and one flush must hold all that a step changes.
+      const base = log.storage.base(write.key);
+      bytes += base === null ? 0 : log.bytesOf(base);
+      isSummed &&= base === null || isSum(base);
+      rewritten.set(write.key, isSummed);
+    } else if (wasSummed === true && !isSummed) rewritten.set(write.key, false);
     if (isFurther && log.storage.view(write.key).length >= log.limits.longWritesMin) free += 1;
-    if (log.rules.machine.isBlind(write.operation) || rewritten.has(write.key)) continue;
-    // An operation of a few bytes rewrites the whole base, and one flush must hold all that a step changes.
-    rewritten.add(write.key);
-    const base = log.storage.base(write.key);
-    bytes += base === null ? 0 : log.bytesOf(base);
+    else if (isSummed) free += 1 - SUMMED_SHARE;
   }
   return { due, upTo, more: false };
 }
@@ -160,10 +171,12 @@ function compactKey<Op, Value>(
   upTo: number,
   rules: KeyRules<Op, Value>,
   compacted: VersionVector,
-  { settled, sparedAfter }: Extent<Op>,
+  extent: Extent<Op>,
 ): void {
+  const { settled, sparedAfter } = extent;
   const { machine } = rules;
   const history = affectedBy(log, key, upTo);
+  if (log.limits.sumsCounters && compactSum(log, key, history, upTo, extent)) return;
   const claimed = history.filter((stamp) => log.seen.includes(stamp));
   const due = claimed.filter(({ acceptTime }) => acceptTime <= upTo);
   if (due.length === 0) return;
@@ -212,6 +225,51 @@ function compactKey<Op, Value>(
   };
   if (isPrefix && before === stored) log.histories.compacting(key, due.length, replace);
   else replace();
+}
+
+/** True for an increment that no trail needs to keep. */
+function maySum<Op, Value>(
+  log: WriteLog<Op, Value>,
+  write: Write<Op>,
+  { settled, sparedAfter = settled }: Extent<Op>,
+): boolean {
+  return (
+    log.dependencies === null && write.acceptTime <= Math.min(settled, sparedAfter) && isIncrement(write, log.rules)
+  );
+}
+
+/** True for the base of a counter without a trail. */
+function isSum({ summary }: Write<unknown>): boolean {
+  return summary?.kind === 'sum' && summary.trail === undefined;
+}
+
+/** Does what `compactKey` does, for a counter that needs no trail and has no conflict. False for any other key. */
+function compactSum<Op, Value>(
+  log: WriteLog<Op, Value>,
+  key: string,
+  history: readonly Write<Op>[],
+  upTo: number,
+  extent: Extent<Op>,
+): boolean {
+  const count = countEarlier(history, upTo + 1);
+  const last = history[count - 1];
+  if (last === undefined || !maySum(log, last, extent) || log.ledger.on(key).length > 0) return false;
+  for (const write of history) if (write.placedAt !== undefined || !log.seen.includes(write)) return false;
+
+  const stored = log.storage.base(key);
+  const isPlain = stored === null ? log.archive.tombstone(key) === null : isSum(stored);
+  const base = isPlain ? summed(stored, history, count, log.rules) : null;
+  if (base === null) return false;
+
+  for (let at = 0; at < count; at++) {
+    const { origin, acceptTime } = history[at] as Write<Op>;
+    log.baseVector.raise(origin, acceptTime);
+  }
+  log.histories.compacting(key, count, () => {
+    log.remove(key, 0, count);
+    log.setCompacted(key, base);
+  });
+  return true;
 }
 
 /**

@@ -107,26 +107,27 @@ export class ReplicaSource implements Source {
   /** It adds the keys that it reads to `unclaimed` if a claim may change them. */
   #stateAt(now: number, unclaimed: string[]): State {
     const { claimed } = this.#feeds.core.reader;
-    const storedOf = (key: string, entry: KeyEntry<KvOperation>): Stored[] => {
-      if (isReservedKey(key)) return [];
+    const storedOf = (key: string, entry: KeyEntry<KvOperation>): Stored | null => {
+      if (isReservedKey(key)) return null;
       if (claimed.hasUnclaimed(key, entry)) unclaimed.push(key);
       const found = claimed.read(key, entry, now);
-      if (found === null) return [];
+      if (found === null) return null;
       if (isRefused(found)) throw BaristaError.of(found.code, found.message);
-      return [{ key, value: found.value, isPending: false, expiresAt: found.expiresAt }];
+      return { key, value: found.value, isPending: false, expiresAt: found.expiresAt };
     };
     return {
       // Values expire by the time of day, which the machine's clock may not show.
       now: claimed.utc(now) ?? now,
       lacks: () => null,
       gather: (items, read) => items.map(read),
-      getMany: (keys) => keys.flatMap((key) => storedOf(key, claimed.entryOf(key))),
+      getMany: (keys) => keys.flatMap((key) => storedOf(key, claimed.entryOf(key)) ?? []),
       scan: (_, { from, before }, reverse, limit) => {
         const all: Stored[] = [];
         const visit = (key: string, entry: KeyEntry<KvOperation>): boolean => {
           const isInside = compareKeys(key, from) >= 0 && (before === null || compareKeys(key, before) < 0);
           if (!isInside || all.length >= limit) return false;
-          all.push(...storedOf(key, entry));
+          const stored = storedOf(key, entry);
+          if (stored !== null) all.push(stored);
           return true;
         };
         claimed.walkRange(from, before, reverse, visit);

@@ -27,7 +27,7 @@ import { type Follow, liveStore } from './live-store.js';
 import { keyRangeOf, listingOf, rankOf, type Selector, selectorOf } from './order.js';
 import type { Queries } from './queries.js';
 import type { Extent, State, Stored } from './source.js';
-import { type Ordering, Table } from './table.js';
+import { type Ordering, Table, UNORDERED } from './table.js';
 
 /** The most invalid entries that one result warns about. */
 const WARNINGS_MAX = 10;
@@ -125,7 +125,7 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
   }
 
   async count(query: Query = {}, options: QueryOptions = {}): Promise<number> {
-    const plan = this.#plan(query);
+    const plan = this.#plan(query, UNORDERED);
     return first('count', plan, options, this.#count(plan));
   }
 
@@ -145,7 +145,7 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
   liveCount(query: Query, show: (count: number, complete?: boolean) => void, options?: LiveOptions): Cancel;
   liveCount(query: Query): LiveStore<number>;
   liveCount(query: Query, show?: unknown, options: LiveOptions = {}): Cancel | LiveStore<number> {
-    return start(() => this.#count(this.#plan(query)), show, options, query?.partial === true);
+    return start(() => this.#count(this.#plan(query, UNORDERED)), show, options, query?.partial === true);
   }
 
   get #local(): Queries {
@@ -159,7 +159,8 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
     return { ...keyRangeOf(this.prefix, query), prefix: this.prefix + prefix, reverse: reverse === true, limit };
   }
 
-  #plan(query: Query): Plan {
+  /** `ordering` is for a query without an index. */
+  #plan(query: Query, ordering?: Ordering): Plan {
     const { indexes } = this.#local;
     checkOptions(
       query as IndexQuery,
@@ -175,7 +176,8 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
     if (onInvalid !== 'warn' && onInvalid !== 'fail')
       checkType('onInvalid, unless "warn" or "fail",', onInvalid, 'function');
     if (query.index === undefined) {
-      return { table: new Table(this.#extentOf(query)), owns: true, selector: selectorOf({ reverse }), query };
+      const table = new Table(this.#extentOf(query), ordering);
+      return { table, owns: true, selector: selectorOf({ reverse }), query };
     }
     const [table] = indexes.get(JSON.stringify([this.prefix, query.index])) ?? [];
     if (table !== undefined) return { table, owns: false, selector: selectorOf(query), query };
@@ -200,8 +202,12 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
   }
 
   #count(plan: Plan): Follow<number> {
-    const { table, selector } = plan;
-    return this.#follow(plan, () => selector.count(table.runs, table.ordering.isMulti), Object.is);
+    const { table, owns, selector } = plan;
+    return this.#follow(
+      plan,
+      () => (owns ? table.size : selector.count(table.runs, table.ordering.isMulti)),
+      Object.is,
+    );
   }
 
   #value(key: string, partial: boolean): Follow<V | Absent> {

@@ -27,6 +27,12 @@ export interface Ordering {
   readonly stored?: readonly [name: string, declaration: string] | undefined;
 }
 
+/** The ordering of a table that is only counted. It keeps neither values nor listings. */
+export const UNORDERED: Ordering = { list: () => NO_LISTINGS, isMulti: false };
+
+const NO_LISTINGS: readonly string[] = [];
+const NO_VALUE = new Uint8Array(0);
+
 const ascending = (a: string, b: string): number => (a < b ? -1 : a === b ? 0 : 1);
 const byExpiry = (a: Item, b: Item): number => Number(a.expiresAt) - Number(b.expiresAt) || compareKeys(a.key, b.key);
 
@@ -72,6 +78,11 @@ export class Table {
 
   get runs(): Runs {
     return [this.#sorted];
+  }
+
+  /** The number of keys. */
+  get size(): number {
+    return this.#items.size;
   }
 
   /** When the next entry expires; infinity if none does. */
@@ -145,18 +156,17 @@ export class Table {
       else if (from !== null) step = state.scan(prefix, { from, before }, isLimited && reverse, count);
       const found = isLimited ? [] : state.getMany([...keys]);
       return () => {
-        const next = new Map<string, Stored | undefined>();
-        for (const key of isLimited ? this.#items.keys() : keys) next.set(key, undefined);
-        for (const stored of [...found, ...step]) next.set(stored.key, stored);
-        for (const key of next.keys()) this.#unseen.delete(key);
+        const gone = isLimited ? new Set(this.#items.keys()) : keys;
+        const present = found.concat(step);
+        for (const unmet of [gone, this.#unseen]) if (unmet.size > 0) for (const { key } of present) unmet.delete(key);
         this.#next = isLimited || step.length < count ? null : `${step.at(-1)?.key}\0`;
         if (this.#next === null) {
-          for (const key of this.#unseen) next.set(key, undefined);
+          for (const key of this.#unseen) gone.add(key);
           this.#unseen.clear();
           this.wasLoaded = true;
         }
         this.#changed.clear();
-        this.#apply(next);
+        this.#apply(gone, present);
       };
     } catch (thrown) {
       if (thrown instanceof BaristaError) return () => this.clear(thrown);
@@ -164,31 +174,31 @@ export class Table {
     }
   }
 
-  #apply(next: ReadonlyMap<string, Stored | undefined>): void {
+  #apply(gone: Iterable<string>, present: readonly Stored[]): void {
     const [removed, added]: [Item[], Item[]] = [[], []];
-    for (const [key, stored] of next) {
+    for (const key of gone) {
       const old = this.#items.get(key);
-      const kept = sameBytes(old?.value, stored?.value) ? old : undefined;
-      if (kept && kept.isPending === stored?.isPending && kept.expiresAt === stored.expiresAt) continue;
       if (old !== undefined) removed.push(old);
-      if (kept === undefined) this.invalid.delete(key);
-      if (stored === undefined) this.#items.delete(key);
-      else {
-        const { isPending, expiresAt } = stored;
-        const item = {
-          key,
-          value: kept?.value ?? new Uint8Array(stored.value),
-          isPending,
-          expiresAt,
-          listings: kept?.listings ?? this.#list(stored),
-        };
-        this.#items.set(key, item);
-        added.push(item);
-      }
+      this.#items.delete(key);
+      this.invalid.delete(key);
+    }
+    const isCounted = this.ordering === UNORDERED;
+    for (const stored of present) {
+      const { key, expiresAt } = stored;
+      const isPending = stored.isPending && !isCounted;
+      const old = this.#items.get(key);
+      const kept = isCounted || sameBytes(old?.value, stored.value) ? old : undefined;
+      if (kept?.isPending === isPending && kept.expiresAt === expiresAt) continue;
+      if (old !== undefined) removed.push(old);
+      if (old !== kept) this.invalid.delete(key);
+      const value = kept?.value ?? (isCounted ? NO_VALUE : new Uint8Array(stored.value));
+      const item = { key, value, isPending, expiresAt, listings: kept?.listings ?? this.#list(stored) };
+      this.#items.set(key, item);
+      added.push(item);
     }
     const listingsOf = (items: readonly Item[]): string[] => items.flatMap(({ listings }) => listings);
     const expires = ({ expiresAt }: Item): boolean => expiresAt !== null;
-    this.#sorted = resorted(this.#sorted, ascending, listingsOf(removed), listingsOf(added));
+    if (!isCounted) this.#sorted = resorted(this.#sorted, ascending, listingsOf(removed), listingsOf(added));
     this.#expiring = resorted(this.#expiring, byExpiry, removed.filter(expires), added.filter(expires));
     if (this.#touched.size + removed.length + added.length > TOUCHED_MAX) this.#forgetTouched();
     else for (const listing of listingsOf([...removed, ...added])) this.#touched.set(listing, this.version + 1);

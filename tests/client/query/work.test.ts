@@ -31,6 +31,23 @@ describe.each(Object.entries(STORES))('one edit on %s', (_, open) => {
     expect([rows.length, ...rows.slice(499, 502).map(({ key }) => key)]).toEqual([COUNT, '0500', '0007', '0501']);
   });
 
+  test('leaves a count alone, which keeps neither values nor their order', async () => {
+    const { orders } = await filled();
+    const read = vi.spyOn(Table.prototype, 'read');
+    const counts = [];
+    const stop = orders.liveCount({}, (count) => counts.push(count));
+    onTestFinished(stop);
+    await orders.count();
+    const [table] = read.mock.contexts;
+    const { version } = table;
+    await orders.put('0007', { table: 0 });
+    await orders.count();
+    expect([table.version, table.runs, table.item('order/0007').value.length]).toEqual([version, [[]], 0]);
+    await orders.delete('0007');
+    await orders.count();
+    expect(counts).toEqual([COUNT, COUNT - 1]);
+  });
+
   test('visits only the live keys that it changes', async () => {
     const { orders, settled } = await filled();
     orders.index('table', ({ table }) => table);

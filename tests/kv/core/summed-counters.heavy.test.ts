@@ -32,7 +32,8 @@ describe('compaction leaves the same state whether or not it sums counters', () 
       const [site, other, dice] = [pickOf(sites, random), pickOf(sites, random), random.below(40)];
       world.now += pickOf([1, 1, 1, 300, 4_000], random);
       if (dice < 26) {
-        const operation = dice === 1 && seed % 3 > 0 ? pickOf(OTHERS, random) : increment(random.below(9) - 3);
+        const others = [[], Array(5).fill(DELETE), [pickOf(OTHERS, random)]][seed % 3];
+        const operation = others[25 - dice] ?? increment(random.below(9) - 3);
         const part = { key: pickOf(KEYS, random), operation };
         const sender = { client: `c${random.below(3)}` as ClientId, clientTime: step, after: 0, needs: null };
         const saw = { times: new Map(), seen: site.replica.seen(), isTimed: true, isEarlier: () => true };
@@ -47,6 +48,7 @@ describe('compaction leaves the same state whether or not it sums counters', () 
       else if (dice === 30 && site !== other) site.pullSome(other, 2);
       else if (dice === 31 && site !== other) site.pull(other);
       else {
+        if (dice === 32) world.run(sites, 10_000);
         site.compact();
         const { storage, replica } = site;
         states.push({

@@ -1,5 +1,5 @@
 import type { BaristaError, ErrorCode } from '../../base/errors.js';
-import type { ReplicaId } from '../../base/ids.js';
+import { isSameReplica, type ReplicaId } from '../../base/ids.js';
 import { isUnreachable } from '../../base/retry/failures.js';
 import { describeStepFailure, linkAdviceOf, StepError, stepFailureOf } from '../../base/step-error.js';
 import { VersionVector } from '../core/model/version-vector.js';
@@ -79,8 +79,9 @@ export class UnsentNotice {
     const reason = this.#reasonOf(core, links, unsent, now);
     if (reason === null) return null;
     const { writes, isLowerBound } = unsent;
+    const hasRetired = [...unsent.upTo.entries()].some(([origin]) => !isSameReplica(origin, core.origin));
     const many = writes === 1 ? '1 write that was' : `${writes} writes that were`;
-    return `${isLowerBound ? 'at least ' : ''}${many} accepted here reached no other replica yet: ${reason}`;
+    return `${isLowerBound ? 'at least ' : ''}${many} accepted here${hasRetired ? ' or at a retired replica' : ''} reached no other replica yet: ${reason}`;
   }
 
   /** A name that changes whenever a peer comes closer to the unsent writes. */

@@ -136,3 +136,43 @@ describe('writes that the office has had', () => {
     expect(await unsentAt(restarted)).toEqual(NOTHING);
   });
 });
+
+describe('a till is retired', () => {
+  /** The till has passed its 200 sales to the depot of its shop. */
+  async function retired({ isOffline }) {
+    const cluster = newCluster();
+    const office = await cluster.openReplica({ id: 'office' });
+    const depot = await cluster.openReplica({ id: 'depot' });
+    const till = await cluster.openReplica({ id: 'till', peers: ['depot'] });
+    await cluster.converge();
+    if (isOffline) cluster.partition(office);
+    await pay(till, 'sale/');
+    await cluster.advance(5 * MINUTE);
+    await cluster.retire(till);
+    await cluster.advance(5 * MINUTE);
+    return { cluster, depot };
+  }
+
+  test('its sales are unsent at the only replica that has them, also after a restart, until the office has them', async () => {
+    const story = await retired({ isOffline: true });
+    const { cluster } = story;
+    expect(await unsentAt(story.depot)).toEqual({ unsent: 200, hasNotice: true });
+    const depot = await cluster.restart(story.depot);
+    await cluster.advance(MINUTE);
+    expect(await unsentAt(depot)).toEqual({ unsent: 200, hasNotice: true });
+    cluster.heal();
+    await cluster.converge();
+    await cluster.advance(MINUTE);
+    expect(await unsentAt(depot)).toEqual(NOTHING);
+  });
+
+  test('those that the office has do not count when the depot goes offline, or restarts', async () => {
+    const { cluster, depot } = await retired({ isOffline: false });
+    cluster.partition(depot);
+    await cluster.advance(MINUTE);
+    expect(await unsentAt(depot)).toEqual(NOTHING);
+    const restarted = await cluster.restart(depot);
+    await cluster.advance(MINUTE);
+    expect(await unsentAt(restarted)).toEqual(NOTHING);
+  });
+});

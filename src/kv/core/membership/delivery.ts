@@ -10,8 +10,9 @@ export class Delivery {
   /** The accept time of the last such write. */
   upTo: number;
   /**
-   * The same for the earlier incarnations of this storage that have further writes. After a peer has lost writes, it also has
-   * this incarnation, and then says what peers have now. `upTo` never falls, because it also shows where a fork begins.
+   * The same for the earlier incarnations of this storage, and retired replicas, that have further writes. After a peer has lost
+   * writes, it also has this incarnation, and then says what peers have now. `upTo` never falls, because it also shows where
+   * a fork begins.
    */
   former: VersionVector;
   readonly #self: Origin;
@@ -51,9 +52,12 @@ export class Delivery {
       : this.former.join(new VersionVector([[this.#self, this.upTo]]));
   }
 
-  /** Forgets the earlier claims, because a peer that made them may be gone. `vector` is what the remaining peers have. */
-  recount(vector: VersionVector): void {
-    const own = [...this.#seen.entries()].filter(([origin]) => isSameReplica(origin, this.#self));
+  /**
+   * Forgets the earlier claims, because a peer that made them may be gone. `vector` is what the remaining peers have. The
+   * writes of a retired replica count as this one's, since nobody else may be left to pass them on.
+   */
+  recount(vector: VersionVector, isRetired: (origin: Origin) => boolean): void {
+    const own = [...this.#seen.entries()].filter(([origin]) => isSameReplica(origin, this.#self) || isRetired(origin));
     this.former = new VersionVector();
     this.#raiseFormer(new VersionVector(own.map(([origin]) => [origin, vector.get(origin)])));
   }

@@ -23,7 +23,7 @@ interface UnsentParts<Op, Value> {
   readonly delivery: Delivery;
 }
 
-/** Counts the writes of a replica that would be lost with its disk. */
+/** Counts the writes of a replica, and of its retired peers, that would be lost with its disk. */
 export class UnsentWrites<Op, Value> {
   readonly #parts: UnsentParts<Op, Value>;
   /** The last count of the compacted ones, with a name for the vectors on which it depends. */

@@ -15,6 +15,14 @@ export function cpuOfTree(pid: number): number {
   return total;
 }
 
+/** Like `cpuOfTree` for this process, with the children that have exited. Without /proc, it counts only this process. */
+export function cpuOfAll(): number {
+  const running = cpuOfTree(process.pid);
+  if (running === 0) return (process.cpuUsage().user + process.cpuUsage().system) / 1e6;
+  const [user, system] = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1)?.split(' ').slice(13) ?? [];
+  return running + (Number(user) + Number(system)) / 100;
+}
+
 /** One round of a benchmark: operations per second, and the CPU microseconds of all processes for each. */
 export interface Round {
   readonly rate: number;

@@ -1,7 +1,7 @@
 import { BaristaError } from '../base/errors.js';
 import { promised } from '../base/outcome.js';
 import { Queries } from '../client/query/queries.js';
-import type { Source } from '../client/query/source.js';
+import { NO_VALUE, type Source } from '../client/query/source.js';
 import type { DeviceCore } from './core/device-core.js';
 import { gathered } from './core/pages.js';
 import type { BlobStorage } from './core/storage.js';
@@ -68,7 +68,8 @@ function stateOf(view: View): DeviceState {
     view,
     now: view.now,
     getMany: (keys) => view.getMany(keys, true),
-    scan: (prefix, range, reverse, limit) => view.scan(prefix, range, reverse, limit, true),
+    scan: (prefix, range, reverse, limit, keysOnly) =>
+      view.scan(prefix, range, reverse, limit, true, keysOnly ? () => NO_VALUE : undefined),
     gather: gathered,
     lacks: ({ prefix, key }) => {
       try {

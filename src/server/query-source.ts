@@ -124,7 +124,7 @@ export class ReplicaSource implements Source {
       scan: (_, { from, before }, reverse, limit) => {
         const all: Stored[] = [];
         const visit = (key: string, entry: KeyEntry<KvOperation>): boolean => {
-          const isInside = compareKeys(key, from) >= 0 && (before === null || compareKeys(key, before) < 0);
+          const isInside = reverse ? compareKeys(key, from) >= 0 : before === null || compareKeys(key, before) < 0;
           if (!isInside || all.length >= limit) return false;
           const stored = storedOf(key, entry);
           if (stored !== null) all.push(stored);

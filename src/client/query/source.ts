@@ -7,6 +7,8 @@ export interface Range {
   readonly before: string | null;
 }
 
+export const NO_VALUE = new Uint8Array(0);
+
 export interface Stored {
   readonly key: string;
   readonly value: Uint8Array;
@@ -31,8 +33,8 @@ export interface State {
   readonly now: number;
   /** Omits absent keys. */
   getMany(keys: readonly string[]): readonly Stored[];
-  /** The range lies within `prefix`. */
-  scan(prefix: string, range: Range, reverse: boolean, limit: number): readonly Stored[];
+  /** The range lies within `prefix`. With `keysOnly`, it may return `NO_VALUE` for any value. */
+  scan(prefix: string, range: Range, reverse: boolean, limit: number, keysOnly: boolean): readonly Stored[];
   /** Returns the reason why the state may lack keys of the extent; null if it has all. */
   lacks(extent: Extent): BaristaError | null;
   /** Like `items.map(read)`. If the reads need data from the storage, the source loads it for all of them together. */

@@ -2,7 +2,7 @@ import { sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
 import { keyOf, listingOf, type Runs, resorted } from './order.js';
-import type { Extent, State, Stored } from './source.js';
+import { type Extent, NO_VALUE, type State, type Stored } from './source.js';
 
 /** The most keys that one index or query holds in memory. */
 const KEYS_MAX = 1_000_000;
@@ -31,7 +31,6 @@ export interface Ordering {
 export const UNORDERED: Ordering = { list: () => NO_LISTINGS, isMulti: false };
 
 const NO_LISTINGS: readonly string[] = [];
-const NO_VALUE = new Uint8Array(0);
 
 const ascending = (a: string, b: string): number => (a < b ? -1 : a === b ? 0 : 1);
 const byExpiry = (a: Item, b: Item): number => Number(a.expiresAt) - Number(b.expiresAt) || compareKeys(a.key, b.key);
@@ -83,6 +82,10 @@ export class Table {
   /** The number of keys. */
   get size(): number {
     return this.#items.size;
+  }
+
+  get #isCounted(): boolean {
+    return this.ordering === UNORDERED;
   }
 
   /** When the next entry expires; infinity if none does. */
@@ -153,7 +156,7 @@ export class Table {
       const count = isLimited ? limit : STEP_KEYS;
       let step: readonly Stored[] = [];
       if (only !== undefined) step = state.getMany([only]);
-      else if (from !== null) step = state.scan(prefix, { from, before }, isLimited && reverse, count);
+      else if (from !== null) step = state.scan(prefix, { from, before }, isLimited && reverse, count, this.#isCounted);
       const found = isLimited ? [] : state.getMany([...keys]);
       return () => {
         const gone = isLimited ? new Set(this.#items.keys()) : keys;
@@ -182,7 +185,7 @@ export class Table {
       this.#items.delete(key);
       this.invalid.delete(key);
     }
-    const isCounted = this.ordering === UNORDERED;
+    const isCounted = this.#isCounted;
     for (const stored of present) {
       const { key, expiresAt } = stored;
       const isPending = stored.isPending && !isCounted;

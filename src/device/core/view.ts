@@ -74,8 +74,15 @@ export class View {
     return entry !== undefined || this.#knows(key) ? this.#show(key, entry, before)?.value : undefined;
   }
 
-  /** The keys of a range within `prefix`. Unless `isPartial`, it throws ERR_NOT_LOADED. */
-  scan(prefix: string, range: Range, reverse = false, limit = Number.POSITIVE_INFINITY, isPartial = false): Shown[] {
+  /** The keys of a range within `prefix`. Unless `isPartial`, it throws ERR_NOT_LOADED. A count replaces `decode`. */
+  scan(
+    prefix: string,
+    range: Range,
+    reverse = false,
+    limit = Number.POSITIVE_INFINITY,
+    isPartial = false,
+    decode = fromData,
+  ): Shown[] {
     const { pages, outbox } = this.#store;
     if (!isPartial) this.#checkLoaded(prefix);
     for (let count = Math.max(limit, 1); ; count *= 4) {
@@ -83,7 +90,7 @@ export class View {
       const shown: Shown[] = [];
       for (const [key, entry] of rowsOf(entries, outbox.pendingOn.keysIn(covered, reverse), reverse)) {
         if (shown.length >= limit) return shown;
-        const found = this.#show(key, entry);
+        const found = this.#show(key, entry, Number.POSITIVE_INFINITY, 0, decode);
         if (found !== undefined) shown.push(found);
       }
       if (shown.length >= limit || (covered.from === range.from && covered.before === range.before)) return shown;
@@ -119,13 +126,19 @@ export class View {
   }
 
   /** Applies the pending operations with numbers below `before`. */
-  #show(key: string, entry: Entry | undefined, before = Number.POSITIVE_INFINITY, depth = 0): Shown | undefined {
+  #show(
+    key: string,
+    entry: Entry | undefined,
+    before = Number.POSITIVE_INFINITY,
+    depth = 0,
+    decode = fromData,
+  ): Shown | undefined {
     const isAlive = (expiresAt: number | null): boolean => expiresAt === null || expiresAt > this.now;
     const { pendingOn } = this.#store.outbox;
     const writes = pendingOn.writesOn(key);
     if (writes === undefined) {
       const expiresAt = entry?.[3] ?? null;
-      return entry && isAlive(expiresAt) ? { key, value: fromData(entry[1]), isPending: false, expiresAt } : undefined;
+      return entry && isAlive(expiresAt) ? { key, value: decode(entry[1]), isPending: false, expiresAt } : undefined;
     }
     const { parts } = writes;
     const end = countUpTo(parts, before - 1);

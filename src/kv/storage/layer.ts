@@ -138,7 +138,7 @@ export class Layer<Op> implements PageChanges<Op> {
     this.encoded = new EntryArena(limits.arenaBytes);
     this.#isPartlyStored = isPartlyStored;
     this.entries = new KeyTable(expected, limits.slotsMin);
-    this.#sortedKeys = new SortedKeys(this.entries, limits);
+    this.#sortedKeys = new SortedKeys(this.entries, limits, { isGrowing: true });
   }
 
   /** The encoded entry of a key whose entry is a number. */

@@ -38,10 +38,8 @@ export function walkPresent<Op>(
   const layers = all.filter((layer) => layer !== null && layer.entries.size > 0) as readonly Layer<Op>[];
   if (layers.length === 0) return table.walk(after, reverse, (key, found) => visit(key, decode(key, found)));
   const compare = reverse ? compareKeysDescending : compareKeys;
-  const changed = mergeByRank(
-    layers.map((layer) => layer.keysBeyond(after, reverse)),
-    compare,
-  );
+  const sequences = layers.map((layer) => layer.keysBeyond(after, reverse));
+  const changed = sequences.length === 1 ? (sequences[0] as Iterator<string>) : mergeByRank(sequences, compare);
   let next = changed.next();
   let isOver = false;
   /** Visits the keys of the layers up to `upTo`. False if no more keys are wanted. */

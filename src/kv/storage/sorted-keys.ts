@@ -14,12 +14,15 @@ interface KeyedMap {
  */
 export class SortedKeys {
   readonly #map: KeyedMap;
+  readonly #has: (key: string) => boolean;
   readonly #limits: StorageLimits;
   #sorted: SortedMap<string, null>;
   /** Keys that were added to the map but not yet to `#sorted`. Some may have been removed since. */
   #unsorted: string[] = [];
 
-  constructor(map: KeyedMap, limits = STORAGE_LIMITS) {
+  /** With `isGrowing`, the map never loses a key, which saves a lookup for each key that is read. */
+  constructor(map: KeyedMap, limits = STORAGE_LIMITS, { isGrowing = false } = {}) {
+    this.#has = isGrowing ? () => true : (key) => map.has(key);
     this.#map = map;
     this.#limits = limits;
     this.#sorted = new SortedMap(compareKeys, limits.chunkLengthMax);
@@ -41,7 +44,7 @@ export class SortedKeys {
     const cursor = this.#sorted.cursor(after);
     for (let key = cursor.key(); key !== undefined; key = cursor.key()) {
       cursor.take();
-      if (this.#map.has(key)) yield key;
+      if (this.#has(key)) yield key;
     }
     return undefined;
   }
@@ -50,10 +53,13 @@ export class SortedKeys {
    * The keys beyond `after`, or all if it is null; in descending order if `reverse` is true. Changing the map
    * invalidates it.
    */
-  *beyond(after: string | null, reverse: boolean): Generator<string, undefined> {
-    if (!reverse) return yield* this.after(after ?? undefined);
+  beyond(after: string | null, reverse: boolean): Generator<string, undefined> {
+    return reverse ? this.#before(after ?? undefined) : this.after(after ?? undefined);
+  }
+
+  *#before(before: string | undefined): Generator<string, undefined> {
     this.#sort();
-    for (const key of this.#sorted.keysDescending(after ?? undefined)) if (this.#map.has(key)) yield key;
+    for (const key of this.#sorted.keysDescending(before)) if (this.#has(key)) yield key;
     return undefined;
   }
 

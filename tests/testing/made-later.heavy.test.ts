@@ -507,3 +507,41 @@ describe('a lost sale is restored once', () => {
     expect(await agreed('beans')).toBe(180);
   });
 });
+
+describe("a cut-off replica saves a guest's form after the office has changed the room", () => {
+  async function listedAfter(change, { before = () => undefined } = {}) {
+    const { cluster, office, shop, session, listed, settle } = await openChain();
+    const [rooms, atShop] = [valuesOf(session), valuesOf(shop.session())];
+    await before(rooms);
+    await rooms.put('12', { guest: 'Kim' });
+    await settle(HOUR);
+    cluster.partition(shop);
+    await change(rooms);
+    await cluster.advance(HOUR);
+    await atShop.save('12', { guest: 'Kim' }, { guest: 'Kim', allergy: 'nuts' });
+    cluster.heal();
+    await settle();
+    const lists = [await listed(office), await listed(shop)];
+    await settle(HOUR);
+    expect([...lists, await listed(shop)]).toEqual(Array(3).fill(await listed(office)));
+    return lists[0];
+  }
+  const nextGuest = async (rooms) => {
+    await rooms.delete('12');
+    await rooms.put('12', { guest: 'Lou' });
+  };
+
+  test('the save is listed if the room has its next guest', async () => {
+    expect(await listedAfter(nextGuest)).toEqual(['late']);
+  });
+
+  test('also if that record has been put again', async () => {
+    const change = (rooms) => nextGuest(rooms).then(() => rooms.put('12', { guest: 'Lou', nights: 2 }));
+    expect(await listedAfter(change)).toEqual(['late']);
+  });
+
+  test('it is not listed if the guest is the same, although the room had another before', async () => {
+    const before = (rooms) => rooms.put('12', { guest: 'Max' }).then(() => rooms.delete('12'));
+    expect(await listedAfter((rooms) => rooms.put('12', { guest: 'Kim', nights: 2 }), { before })).toEqual([]);
+  });
+});

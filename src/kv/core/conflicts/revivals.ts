@@ -11,7 +11,8 @@ import { patchKnows } from './patch-knowledge.js';
  * Finds the patches of devices that may have revived a record or field, each with the delete or put that lacks it. A server
  * that has the removal lists the patch when it arrives (`late-operations.ts`), so this is for a server that lacked it. The
  * log does not say whether the device had a field, so one that it adds is listed too. The first patch of a record or field
- * stands for the later ones. A session's patch is listed only if it revives a record.
+ * stands for the later ones. A session's patch is listed only if it revives a record. Any patch is listed if it changes a
+ * record that has replaced the one on which it was made.
  */
 export function revivalsIn<Op, Value>(
   base: Write<Op> | null,
@@ -33,11 +34,15 @@ export function revivalsIn<Op, Value>(
       start = write;
       set.clear();
     }
-    if (start === null || start.origin === write.origin || start.valueDropped === true) continue;
+    if (start === null || start.origin === write.origin || !machine.isPatch(write.operation)) continue;
     // A patch without predecessors was made on an absent key, which it is meant to create.
+    const predecessors = predecessorsOf(write);
+    if (predecessors.length === 0) continue;
+    // The delete itself is just before `bornAt`, and a patch that follows it is meant to create the record too.
+    const { bornAt = 0 } = start;
+    if (predecessors.every(({ acceptTime }) => acceptTime + 1 < bornAt)) revivals.set(write, start);
     const mayRevive = isDeviceClient(write.client) || followsDelete;
-    const isEdit = mayRevive && machine.isPatch(write.operation) && predecessorsOf(write).length > 0;
-    if (!isEdit || patchKnows(write, start, rules)) continue;
+    if (!mayRevive || start.valueDropped === true || patchKnows(write, start, rules)) continue;
 
     const document = machine.fieldsOf(start.operation);
     const fields = leavesOf(machine.fieldsOf(write.operation));

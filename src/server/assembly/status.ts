@@ -24,7 +24,7 @@ export function statusOf(store: Store, opened: Opened, done: Done<Status>): void
     const unsent = (status.unsent ?? 0) + content.count;
     const awaitsContentOf = store.attachments.awaitedFrom();
     const all = [
-      ...coded('disk', disk?.notice),
+      ...coded('disk', disk?.notice, store.attachments.roomNotice),
       ...noticesOfCertificates(store, status),
       ...noticesOfAccess(store, opened),
       ...coded('discovery', ...(discovery?.notices ?? [])),

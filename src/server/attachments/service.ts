@@ -6,6 +6,7 @@ import { isContent } from '../../attachments/reference.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
+import { plural } from '../../base/printable.js';
 import { KeyArchive } from '../../kv/core/bases/archive.js';
 import type * as messages from '../../kv/core/messages/attachment.js';
 import type { Answering, AttachmentCallName } from '../../kv/core/messages/calls.js';
@@ -21,6 +22,7 @@ import {
   FIRST_COLLECT_MS_MAX,
   LIMITED_PIECE_MS,
   MISSING_PAGE,
+  RESERVE_BYTES,
   UNSENT_MS,
 } from './limits.js';
 import { findReferences, type Keys, nameIn, namesInRevision } from './references.js';
@@ -133,9 +135,15 @@ export class AttachmentService {
     if (!this.#isSearched) return { count: this.store.unsent.size, notice: null };
 
     const { count, waitedMs } = this.#unsent.measure();
-    const many = count === 1 ? '1 attachment' : `${count} attachments`;
-    const notice = `no other replica has the content of ${many} yet. Keep this replica running and linked until that is uploaded`;
+    const notice = `no other replica has the content of ${plural(count, 'attachment')} yet. Keep this replica running and linked until that is uploaded`;
     return { count, notice: waitedMs < UNSENT_MS ? null : notice };
+  }
+
+  /** The notice for content that does not replicate to this replica. It is due long before the disk is full for keys. */
+  get roomNotice(): string | null {
+    const count = this.#replicator.withoutRoom;
+    if (count === 0) return null;
+    return `its disk has no room for the content of ${plural(count, 'attachment')}, because ${RESERVE_BYTES / 2 ** 20} MiB are reserved for other writes. Free some space; replication then resumes automatically`;
   }
 
   /** The replicas that wrote the references of missing content. Each may have the only copy. */

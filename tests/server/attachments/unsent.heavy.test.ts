@@ -6,6 +6,7 @@ import { at, folder, noise, photos, replica, sharedLink, until } from './support
 
 const NAT = { advertise: '127.0.0.1:1' };
 const unsentAt = async (it) => (await it.status()).unsent ?? 0;
+const hasDiskNotice = async (it) => (await it.status()).noticeCodes?.includes('disk') ?? false;
 
 /** The disks of replicas with a data directory have no room for content until the result is called. */
 function fillDisks() {
@@ -37,6 +38,24 @@ test.each([
   expect((await (await photos(office).get('1')).bytes({ timeoutMs: 1_000 })).length).toBe(300_000);
   await van.close();
   expect(await run(['retire', 'van', '--at', at(office)])).toMatchObject({ status: 0 });
+});
+
+test.each([
+  ['behind NAT', NAT],
+  ['that can be reached', {}],
+])('an office has a notice while its disk has no room for the photo of a van %s', async (_, options) => {
+  const office = await replica('office', { dataDir: folder() });
+  const van = await replica('van', { ...options, peers: [at(office)] });
+  const free = fillDisks();
+  expect(await hasDiskNotice(office)).toBe(false);
+  await photos(van).put('1', noise(1_000));
+  await until(() => hasDiskNotice(office));
+  expect((await office.status()).notices).toContainEqual(expect.stringMatching(/no room for .* 1 attachment\b/));
+  expect(await hasDiskNotice(van)).toBe(false);
+
+  free();
+  await until(async () => (await unsentAt(van)) === 0);
+  expect(await hasDiskNotice(office)).toBe(false);
 });
 
 test('an unsent photo outlasts a restart', async () => {

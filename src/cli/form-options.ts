@@ -18,16 +18,19 @@ export function formOptions(): readonly Option[] {
   ];
 }
 
+export interface FormFlags {
+  readonly format?: EntryFormat;
+  readonly encoding?: string;
+  readonly separator?: string;
+  readonly key?: string;
+  readonly value?: string;
+  readonly header: boolean;
+}
+
 /** Reads the values of `formOptions`. */
-export function formOf(options: Readonly<Record<string, unknown>>): EntryForm {
-  return {
-    format: (options['format'] as EntryFormat | undefined) ?? null,
-    encoding: (options['encoding'] as string | undefined) ?? null,
-    separator: (options['separator'] as string | undefined) ?? null,
-    keyColumn: (options['key'] as string | undefined) ?? null,
-    valueColumn: (options['value'] as string | undefined) ?? null,
-    header: options['header'] === true,
-  };
+export function formOf(flags: FormFlags): EntryForm {
+  const { format = null, encoding = null, separator = null, key = null, value = null, header } = flags;
+  return { format, encoding, separator, keyColumn: key, valueColumn: value, header };
 }
 
 export function formatOption(otherwise: string): Option {

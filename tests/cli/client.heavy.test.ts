@@ -952,7 +952,7 @@ describe('the arguments', () => {
         timeoutMs: 2000,
         tls: null,
         goal: null,
-        task: { kind: 'link', peer: { id: 'a=b', host: '::1', port: 4 } },
+        task: { kind: 'link', given: [{ id: 'a=b', host: '::1', port: 4 }, {}] },
       },
     ]);
   });

@@ -1,6 +1,7 @@
 import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { hidePasswords } from '../../src/base/passwords.js';
+import { grantsOf } from '../../src/cli/admin/permission-flags.js';
 import { runProgram } from '../../src/cli/program.js';
 import { connect } from '../../src/client/library.js';
 import { openReplica } from '../../src/server/library.js';
@@ -11,15 +12,12 @@ const SIGNED = `--authority certs ${AT}`;
 /** `$X` stands for a quoted variable that is not set. */
 const wordsOf = (line) => line.split(' ').map((word) => (word === '$X' ? '' : word));
 
-/** The task that a command line asks for. */
-async function taskOf(line) {
+/** The permissions that a command line grants. */
+async function grantedBy(line) {
   const asked = [];
-  const client = async (request) => {
-    asked.push(request);
-    return 0;
-  };
+  const client = async (request) => asked.push(request) && 0;
   await runProgram(wordsOf(line), { client }, { out: expect.unreachable, error: expect.unreachable });
-  return asked[0].task;
+  return grantsOf(asked[0].task.given.at(-1));
 }
 
 describe('an empty value', () => {
@@ -82,7 +80,7 @@ describe('a permission without a prefix', () => {
     ['--read-all --write order/', { read: [''], write: ['order/'] }],
     ['--read --write', { read: [''], write: [''] }],
   ])('covers all keys otherwise: %s', async (grants, expected) => {
-    expect((await taskOf(`user add ann ${grants} ${SIGNED}`)).grants).toMatchObject(expected);
+    expect(await grantedBy(`user add ann ${grants} ${SIGNED}`)).toMatchObject(expected);
   });
 });
 

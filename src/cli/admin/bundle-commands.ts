@@ -1,10 +1,8 @@
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import { addCommand, onAction, PRINTING_HELP, type Run, runAt } from '../kv/client-command.js';
-import { handledBy } from '../kv/client-request.js';
+import { addCommand, handle, localRequestOf, PRINTING_HELP, type Run, requestOf } from '../kv/client-command.js';
 import { count, RepeatedOption } from '../option-values.js';
-import { type TlsFlags, tlsOf } from '../tls-options.js';
-import type { BundleReadFlags, BundleWriteFlags } from './bundle-run.js';
+import type { BundleReadFlags } from './bundle-run.js';
 
 /** The default timeout. A part may be 1 MiB, and may wait for a disk. */
 const TIMEOUT: readonly [number, string] = [30_000, '30s'];
@@ -61,14 +59,7 @@ Examples:
   barista export till-7 --since 'hub#1:1723000 till-7#1:1722000' \\
       --at 127.0.0.1:7070`,
     );
-  onAction(make, 'one', run, ([path = ''], { since, ...writing }) =>
-    handledBy(async () => (await import('./bundle-run.js')).handleExport, {
-      kind: 'export',
-      path,
-      since: typeof since === 'string' ? since : null,
-      writing,
-    }),
-  );
+  handle(make, run, async () => (await import('./bundle-run.js')).handleExport);
 
   addBackup(program, run);
 
@@ -95,16 +86,7 @@ Examples:
   barista import /media/stick/all --signed-by user-ann \\
       --signed-ca certs/ca.crt --at 127.0.0.1:7071`,
     );
-  onAction(take, 'one', run, ([path = ''], reading) =>
-    handledBy(async () => (await import('./bundle-run.js')).handleImport, { kind: 'import', path, reading }),
-  );
-}
-
-interface BackupOptions extends TlsFlags, BundleReadFlags, BundleWriteFlags {
-  readonly keep?: number;
-  readonly storeOnly?: boolean;
-  readonly verify?: boolean;
-  readonly timeout: number;
+  handle(take, run, async () => (await import('./bundle-run.js')).handleImport);
 }
 
 function addBackup(program: Command, run: Run): void {
@@ -173,29 +155,13 @@ Examples:
     );
   // A shell pattern may expand to several backups.
   backup.on('option:verify', () => backup.allowExcessArguments());
-  backup.action(async () => {
-    const [path] = backup.processedArgs as [string];
-    const { keep = null, storeOnly = false, verify, timeout: timeoutMs, ...words } = backup.opts<BackupOptions>();
-    if (verify === true) {
-      const task = handledBy(async () => (await import('./backup-run.js')).handleVerifyBackup, {
-        kind: 'verify-backup',
-        paths: [path, ...backup.args.slice(1)],
-        reading: words,
-      });
-      return run({ at: [], timeoutMs, tls: tlsOf(words), goal: null, task });
-    }
-    if ([words.decrypt, words.signedBy, words.signedCa].some((word) => word !== undefined)) {
+  const handlers = () => import('./backup-run.js');
+  backup.action(async (_path, { verify, decrypt, signedBy, signedCa }: BundleReadFlags & { verify?: true }) => {
+    if (verify) return run(localRequestOf(backup, async () => (await handlers()).handleVerifyBackup, [backup.args]));
+    if ((decrypt ?? signedBy ?? signedCa) !== undefined) {
       const advice = 'Add --verify to check an existing backup.';
       throw new BaristaError('ERR_OPTION', '--decrypt, --signed-by and --signed-ca require --verify', { advice });
     }
-    await runAt(backup, 'one', run, () =>
-      handledBy(async () => (await import('./backup-run.js')).handleBackup, {
-        kind: 'backup',
-        path,
-        keep,
-        isStoreOnly: storeOnly,
-        writing: words,
-      }),
-    );
+    await run(await requestOf(backup, async () => (await handlers()).handleBackup));
   });
 }

@@ -18,44 +18,41 @@ import { isVectorText, parseVector, VersionVector } from '../../kv/core/model/ve
 import { authorityFileOf } from '../../net/tls/credentials.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import { loadSigner, type SignerName } from '../../net/tls/signer.js';
-import type { ReplicaConnection } from '../../rpc/client.js';
 import { binaryOutputPath, checkOneInput, inputPath } from '../file-argument.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { withReplica } from '../kv/connections.js';
 import { showLines, showLinesBeside } from '../standard-streams.js';
 import { secretIn } from './secret-file.js';
 
-/** Exports a bundle from a replica. Returns the lines to print. */
-export async function exportLines(
-  replica: ReplicaConnection,
-  timeoutMs: number,
-  { path, since, writing }: ExportTask,
-): Promise<readonly string[]> {
-  const target = binaryOutputPath(path, 'a bundle');
-  checkOneInput(since, writing.encrypt);
-  const how = writeOptionsOf(writing);
-  const vector = await vectorIn(since, how.passphrase);
-  const source = new RemoteBundleReplica(replica, timeoutMs);
-  const { from, entries, bytes } = await promised<ExportResult>((done) =>
-    exportBundleTo(target, source, vector, done, how),
-  );
-  return [`from ${from}`, `entries ${entries}`, `bytes ${bytes}`];
+export function handleExport(
+  request: ClientRequest,
+  path: string,
+  flags: BundleWriteFlags & { readonly since?: string },
+): Promise<number> {
+  return withReplica(request, async (replica) => {
+    const { since = null } = flags;
+    const target = binaryOutputPath(path, 'a bundle');
+    checkOneInput(since, flags.encrypt);
+    const how = writeOptionsOf(flags);
+    const vector = await vectorIn(since, how.passphrase);
+    const source = new RemoteBundleReplica(replica, request.timeoutMs);
+    const { from, entries, bytes } = await promised<ExportResult>((done) =>
+      exportBundleTo(target, source, vector, done, how),
+    );
+    await showLinesBeside(path, [`from ${from}`, `entries ${entries}`, `bytes ${bytes}`]);
+  });
 }
 
-/** Imports a bundle at a replica. Returns the lines to print. */
-export async function importLines(
-  replica: ReplicaConnection,
-  timeoutMs: number,
-  { path, reading }: ImportTask,
-  tls: TlsOptions | null,
-): Promise<readonly string[]> {
-  checkOneInput(path, reading.decrypt);
-  const how = readOptionsOf(reading, tls);
-  const target = new RemoteBundleReplica(replica, timeoutMs);
-  const { head, end, signer } = await promised<CheckedBundle>((done) =>
-    importBundleFrom(inputPath(path), target, done, how),
-  );
-  return [`from ${head.from}`, `entries ${end.entries}`, ...signedLines(signer)];
+export function handleImport(request: ClientRequest, path: string, flags: BundleReadFlags): Promise<number> {
+  return withReplica(request, async (replica) => {
+    checkOneInput(path, flags.decrypt);
+    const how = readOptionsOf(flags, request.tls);
+    const target = new RemoteBundleReplica(replica, request.timeoutMs);
+    const { head, end, signer } = await promised<CheckedBundle>((done) =>
+      importBundleFrom(inputPath(path), target, done, how),
+    );
+    await showLines([`from ${head.from}`, `entries ${end.entries}`, ...signedLines(signer)]);
+  });
 }
 
 /** Returns the line that names the signer, if a signature was required. */
@@ -119,26 +116,3 @@ export interface BundleReadFlags {
   /** The certificate file of the signers' CA. */
   readonly signedCa?: string;
 }
-
-export async function handleExport(request: ClientRequest, task: ExportTask): Promise<number> {
-  const { timeoutMs } = request;
-  return withReplica(request, async (replica) => {
-    await showLinesBeside(task.path, await exportLines(replica, timeoutMs, task));
-  });
-}
-
-export async function handleImport(request: ClientRequest, task: ImportTask): Promise<number> {
-  const { timeoutMs } = request;
-  return withReplica(request, async (replica) => {
-    await showLines(await importLines(replica, timeoutMs, task, request.tls));
-  });
-}
-
-export type ExportTask = {
-  readonly kind: 'export';
-  readonly path: string;
-  readonly since: string | null;
-  readonly writing: BundleWriteFlags;
-};
-
-export type ImportTask = { readonly kind: 'import'; readonly path: string; readonly reading: BundleReadFlags };

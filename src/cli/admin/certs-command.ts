@@ -1,11 +1,10 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Member } from '../../net/tls/authority.js';
 import { notEmpty } from '../empty-options.js';
-import { connecting, onAction, type Run } from '../kv/client-command.js';
-import { handledBy } from '../kv/client-request.js';
+import { connecting, handle, type Run } from '../kv/client-command.js';
 import { id, oneOf } from '../option-values.js';
 import { addAction, addParent } from '../subcommands.js';
-import { authorityOption, requiredAuthority, waitMsOf, waitOption, waitTimeoutOption } from './permission-commands.js';
+import { authorityOption, requireAuthority, waitOption, waitTimeoutOption } from './permission-commands.js';
 
 export interface CertsRequest {
   readonly folder: string;
@@ -113,26 +112,22 @@ export function addCertsCommand(program: Command, run: (request: CertsRequest) =
     .addOption(waitOption())
     .addOption(waitTimeoutOption())
     .addHelpText('after', RENEW_HELP);
-  onAction(renew, 'first', runClient, (_words, options) =>
-    handledBy(async () => (await import('./renew-run.js')).handleRenew, {
-      kind: 'certs',
-      authority: requiredAuthority(options, 'certificates'),
-      days: renew.opts<Options>().days,
-      waitMs: waitMsOf(options),
-    }),
+  handle(
+    renew,
+    runClient,
+    async () => (await import('./renew-run.js')).handleRenew,
+    (flags) => requireAuthority(flags, 'certificates'),
   );
 
   const revoke = connecting(addAction(parent, 'revoke <ID>', "lock out a replica's earlier keys"), 'first')
     .addOption(authorityOption())
     .option('--keep <file>', 'the invitation or certificate to keep (default: the last replacement)')
     .addHelpText('after', REVOKE_HELP);
-  onAction(revoke, 'first', runClient, ([replica = ''], options) =>
-    handledBy(async () => (await import('./revoke-run.js')).handleRevoke, {
-      kind: 'certs',
-      replica,
-      authority: requiredAuthority(options, 'certificates'),
-      keep: (options['keep'] as string | undefined) ?? null,
-    }),
+  handle(
+    revoke,
+    runClient,
+    async () => (await import('./revoke-run.js')).handleRevoke,
+    (_id, flags) => requireAuthority(flags, 'certificates'),
   );
 }
 

@@ -1,7 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import { addCommand, onAction, type Run } from '../kv/client-command.js';
-import { handledBy } from '../kv/client-request.js';
+import { addCommand, handle, type Run } from '../kv/client-command.js';
 import { duration } from '../option-values.js';
 
 const HELP = `
@@ -40,17 +39,12 @@ export function addEraseCommand(program: Command, run: Run): void {
     )
     .addHelpText('after', HELP);
 
-  onAction<[readonly string[]]>(command, 'each', run, ([keys], { prefix, yes, replicationTimeout }) => {
-    if (keys.length > 0 === (prefix !== undefined))
-      throw new BaristaError('ERR_OPTION', 'erase takes either keys or --prefix');
-    return handledBy(async () => (await import('./erase-run.js')).handleErase, {
-      kind: 'erase',
-      keys: [...new Set(keys)],
-      prefix: (prefix as string | undefined) ?? null,
-      isConfirmed: yes === true,
-      replicationTimeoutMs: replicationTimeout as number,
-    });
-  });
+  handle(command, run, async () => (await import('./erase-run.js')).handleErase, checkSelection);
+}
+
+function checkSelection(keys: readonly string[], { prefix }: { readonly prefix?: string }): void {
+  if (keys.length > 0 === (prefix !== undefined))
+    throw new BaristaError('ERR_OPTION', 'erase takes either keys or --prefix');
 }
 
 function onlyPrefix(text: string, before: string | undefined): string {

@@ -1,6 +1,5 @@
 import type { Command } from 'commander';
-import { addCommand, onAction, type Run } from '../kv/client-command.js';
-import { handledBy } from '../kv/client-request.js';
+import { addCommand, handle, type Run } from '../kv/client-command.js';
 
 const HELP = `
 Ask any unrestricted replica. It also knows the members that are behind NAT,
@@ -29,10 +28,5 @@ export function addFleetCommand(program: Command, run: Run): void {
     .description('Prints the release, last contact, lag, certificate and notices of each member of the cluster.')
     .option('--json', 'print one line of JSON for each member')
     .addHelpText('after', HELP);
-  onAction(fleet, 'first', run, (_words, options) =>
-    handledBy(async () => (await import('./fleet-run.js')).handleFleet, {
-      kind: 'fleet',
-      json: options['json'] === true,
-    }),
-  );
+  handle(fleet, run, async () => (await import('./fleet-run.js')).handleFleet);
 }

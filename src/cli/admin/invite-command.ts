@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
 import { BaristaError } from '../../base/errors.js';
 import { AUTHORITY_NAME } from '../../base/principal.js';
-import { addCommand, onAction, type Run, SILENT_HELP } from '../kv/client-command.js';
-import { handledBy } from '../kv/client-request.js';
-import { id, type Peer, peer, RepeatedOption } from '../option-values.js';
+import { addCommand, handle, type Run, SILENT_HELP } from '../kv/client-command.js';
+import { id, peer, RepeatedOption } from '../option-values.js';
 import { daysOption } from './certs-command.js';
-import { authorityOption, prefixesOption, requiredAuthority } from './permission-commands.js';
+import { authorityOption, prefixesOption, requireAuthority } from './permission-commands.js';
+import type { AuthorityFlags } from './permission-flags.js';
 
 const HELP = `
 The file has a new certificate and its private key, the CA's certificate, the
@@ -43,19 +43,11 @@ export function addInviteCommand(program: Command, run: Run): void {
     .option('--replace', 'revoke the earlier keys of this ID')
     .addOption(daysOption())
     .addHelpText('after', HELP);
-  onAction(invite, 'each', run, ([replica = ''], options) => {
-    if (replica === AUTHORITY_NAME || /~\d+$/.test(replica)) {
-      throw new BaristaError('ERR_OPTION', `the replica ID ${replica} is reserved`, { advice: 'Choose another ID.' });
-    }
-    return handledBy(async () => (await import('./invite-run.js')).handleInvite, {
-      kind: 'invite',
-      replica,
-      out: options['out'] as string,
-      authority: requiredAuthority(options, 'certificates'),
-      prefixes: (options['to'] as readonly string[] | undefined) ?? null,
-      peers: options['peer'] as readonly Peer[],
-      replaces: options['replace'] === true,
-      days: options['days'] as number,
-    });
-  });
+  handle(invite, run, async () => (await import('./invite-run.js')).handleInvite, checkInvitation);
+}
+
+function checkInvitation(replica: string, flags: Partial<AuthorityFlags>): void {
+  if (replica === AUTHORITY_NAME || /~\d+$/.test(replica))
+    throw new BaristaError('ERR_OPTION', `the replica ID ${replica} is reserved`, { advice: 'Choose another ID.' });
+  requireAuthority(flags, 'certificates');
 }

@@ -42,56 +42,53 @@ import { printMessage } from '../print-message.js';
 import { shellWord } from './certs-run.js';
 import { updateAuthority } from './keep-revocations.js';
 import { statusForAuthority, warnOfUnenforced } from './known-replicas.js';
+import type { AuthorityFlags } from './permission-flags.js';
 
-export interface InviteTask {
-  readonly kind: 'invite';
-  readonly replica: string;
+interface InviteFlags extends AuthorityFlags {
   readonly out: string;
-  /** The directory with the CA key. */
-  readonly authority: string;
-  /** The prefixes under which the replica may write; null leaves its permissions unchanged. */
-  readonly prefixes: readonly string[] | null;
+  /** The prefixes under which the replica may write. Without them, its permissions are unchanged. */
+  readonly to?: readonly string[];
   /** Empty: the replicas that the command connects to. */
-  readonly peers: readonly Peer[];
+  readonly peer: readonly Peer[];
   readonly days: number;
-  /** True to revoke the earlier keys of the ID. */
-  readonly replaces: boolean;
+  readonly replace?: true;
 }
 
-export async function handleInvite(request: ClientRequest, task: InviteTask): Promise<number> {
-  checkOutput(task.out);
-  const authority = authorityIn(task.authority);
-  const statuses = await Promise.all(request.at.map((at) => statusForAuthority({ ...request, at: [at] }, task)));
+export async function handleInvite(request: ClientRequest, id: string, flags: InviteFlags): Promise<number> {
+  checkOutput(flags.out);
+  const authority = authorityIn(flags.authority);
+  const statuses = await Promise.all(request.at.map((at) => statusForAuthority({ ...request, at: [at] }, flags)));
   const { terms } = statuses[0] as Status;
   const { protocol: _, history = 'pruned', ...shared } = terms;
-  const invited = { settings: { id: task.replica, ...shared, history }, peers: peersOf(request, statuses, task) };
-  const tls = credentialsOf(task, request.tls) as ClientTlsOptions;
-  warnIfUnlinked(statuses, task.replica as ReplicaId);
-  if (task.replaces) await warnOfUnenforced(request, task, statuses[0] as Status & { readonly at: Address });
+  const invited = { settings: { id, ...shared, history }, peers: peersOf(request, statuses, id, flags.peer) };
+  const tls = credentialsOf(flags, request.tls) as ClientTlsOptions;
+  warnIfUnlinked(statuses, id as ReplicaId);
+  if (flags.replace) await warnOfUnenforced(request, id, flags, statuses[0] as Status & { readonly at: Address });
   return withReplica({ ...request, at: request.at.slice(0, 1), tls }, (replica) =>
-    invite(replica, { ...request, tls }, task, authority, invited),
+    invite(replica, { ...request, tls }, id, flags, authority, invited),
   );
 }
 
 async function invite(
   replica: ReplicaConnection,
   { timeoutMs, tls }: ClientRequest & { readonly tls: ClientTlsOptions },
-  task: InviteTask,
+  id: string,
+  flags: InviteFlags,
   authority: Authority,
   invited: Omit<Invitation, 'records'>,
 ): Promise<void> {
-  const { replica: id, out } = task;
-  const earlier = (await issuedCertificates(task.authority, authority, replica, timeoutMs)).get(id) ?? [];
+  const { out } = flags;
+  const earlier = (await issuedCertificates(flags.authority, authority, replica, timeoutMs)).get(id) ?? [];
   // The restriction comes first, so that the file is never valid without it.
-  const restrictions = await restrict(replica, timeoutMs, task, tls);
+  const restrictions = await restrict(replica, timeoutMs, id, flags, tls);
   const records = new Map([...restrictions, ...(await replacementRecords(authority, replica, timeoutMs))]);
   // The asked replica may have been restored, and know less than the CA's directory.
-  const kept = linesForKey(task.authority, records).text;
+  const kept = linesForKey(flags.authority, records).text;
   const holder = { kind: 'replica', name: id } as const;
   const { certificate, key } = issue(
     clusterOf(authority),
     holder,
-    endOf(task.days),
+    endOf(flags.days),
     authority,
     beginningAfter(earlier),
   );
@@ -103,22 +100,22 @@ async function invite(
   const authorities = [...new Map(trusted.map((one) => [one.fingerprint256, one])).values()];
   writeSecret(out, invitationText({ ...invited, records }, { certificate, key, authorities }) + kept);
   try {
-    saveIssued(task.authority, authority, id, certificate, task.replaces ? 'replacement' : 'invitation');
+    saveIssued(flags.authority, authority, id, certificate, flags.replace ? 'replacement' : 'invitation');
   } catch (thrown) {
     // The CA could not renew a certificate that it has no record of.
     rmSync(out, { force: true });
     throw thrown;
   }
-  const replaced = task.replaces ? [...new Set(earlier.map(hashOfKey))] : undefined;
+  const replaced = flags.replace ? [...new Set(earlier.map(hashOfKey))] : undefined;
   await publish(replica, timeoutMs, authority, id, certificate, replaced).catch((thrown) => {
-    if (task.replaces) {
+    if (flags.replace) {
       rmSync(out, { force: true });
       throw toBaristaError(thrown).advised('The earlier keys may still be admitted. Run the command again.');
     }
-    printMessage(`only ${task.authority} has the new certificate, so renew it from there: ${messageOf(thrown)}`);
+    printMessage(`only ${flags.authority} has the new certificate, so renew it from there: ${messageOf(thrown)}`);
   });
-  await updateAuthority(task.authority, replica, timeoutMs);
-  if (task.replaces) {
+  await updateAuthority(flags.authority, replica, timeoutMs);
+  if (flags.replace) {
     const doubt = earlier.length > 0 ? '' : '. This CA has no record of any, so check the ID';
     printMessage(`revoked the earlier keys of replica ${id}, at each replica as soon as it syncs${doubt}`);
     if ((replaced?.length ?? 0) > 1)
@@ -132,11 +129,12 @@ async function invite(
   printMessage(`keep it secret, and on that machine run: ${barista()} server --join ${shellWord(out)} --data-dir DIR`);
 }
 
-/** Applies the task's restriction. Returns the records that the replica needs before its first sync. */
+/** Applies the flags's restriction. Returns the records that the replica needs before its first sync. */
 async function restrict(
   replica: ReplicaConnection,
   timeoutMs: number,
-  { replica: id, prefixes, authority }: InviteTask,
+  id: string,
+  { to: prefixes, authority }: InviteFlags,
   tls: ClientTlsOptions,
 ): Promise<Invitation['records']> {
   const list = async (): Promise<readonly Listed[]> =>
@@ -147,7 +145,7 @@ async function restrict(
     const advice = `Invite another ID. To lift the revocation, which also readmits its old certificates: barista limit ${shellWord(id)} --lift.`;
     throw new BaristaError('ERR_DENIED', `replica ${printable(id)} is revoked`, { advice });
   }
-  if (prefixes !== null) {
+  if (prefixes !== undefined) {
     await limitReplica(replica, timeoutMs, { replica: id, prefixes, authority, note: null }, tls, null, printMessage);
     listed = await list();
   } else if (before !== undefined) printMessage(`replica ${id} keeps its permissions: ${describeGrants(before)}`);
@@ -160,15 +158,19 @@ async function restrict(
   );
 }
 
-function peersOf({ at }: ClientRequest, statuses: readonly Status[], task: InviteTask): readonly Peer[] {
+function peersOf(
+  { at }: ClientRequest,
+  statuses: readonly Status[],
+  invited: string,
+  given: readonly Peer[],
+): readonly Peer[] {
   const reached = at.map((address, index) => ({ id: replicaIdOf((statuses[index] as Status).origin), ...address }));
-  const peers = (task.peers.length > 0 ? task.peers : reached).filter(
-    ({ id }, index, all) =>
-      baseIdOf(id as ReplicaId) !== task.replica && all.findIndex((one) => one.id === id) === index,
+  const peers = (given.length > 0 ? given : reached).filter(
+    ({ id }, index, all) => baseIdOf(id as ReplicaId) !== invited && all.findIndex((one) => one.id === id) === index,
   );
   if (peers.length === 0) {
     const advice = 'Choose another ID, or name another replica with --at or --peer.';
-    throw new BaristaError('ERR_OPTION', `replica ${printable(task.replica)} cannot be its own peer`, { advice });
+    throw new BaristaError('ERR_OPTION', `replica ${printable(invited)} cannot be its own peer`, { advice });
   }
   for (const peer of peers.filter(({ host }) => host === 'localhost' || isLoopback(host))) {
     printMessage(

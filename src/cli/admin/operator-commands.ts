@@ -1,7 +1,6 @@
 import { type Command, Option } from 'commander';
-import { addCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
-import { handledBy } from '../kv/client-request.js';
-import { duration, id, type Peer, singlePeer } from '../option-values.js';
+import { addCommand, handle, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
+import { duration, id, singlePeer } from '../option-values.js';
 import { addThrottleCommand } from './throttle-command.js';
 
 const DATE_HELP = `
@@ -18,6 +17,8 @@ OPERATION is one of:
   append KEY:VALUE        total KEY:VALUE (the result of compacted operations)
   setAdd KEY:MEMBER       setRemove KEY:MEMBER
 `;
+
+const handlers = () => import('./replica-run.js');
 
 function addVerify(program: Command, run: Run): void {
   const verify = addCommand(program, 'verify', 'each', [30_000, '30s'])
@@ -86,13 +87,7 @@ Exit status:
 Example:
   barista verify --at 127.0.0.1:7070`,
     );
-  onAction(verify, 'each', run, (_words, options) =>
-    handledBy(async () => (await import('./verify-run.js')).handleVerify, {
-      kind: 'verify',
-      json: options['json'] === true,
-      replicationTimeoutMs: Number(options['replicationTimeout']),
-    }),
-  );
+  handle(verify, run, async () => (await import('./verify-run.js')).handleVerify);
 }
 
 export function addOperatorCommands(program: Command, run: Run): void {
@@ -197,12 +192,7 @@ Examples:
   barista status --at 127.0.0.1:7070 --at 127.0.0.1:7071
   barista status --json --at 127.0.0.1:7070`,
     );
-  onAction(status, 'each', run, (_words, options) =>
-    handledBy(async () => (await import('./replica-run.js')).handleStatus, {
-      kind: 'status',
-      json: options['json'] === true,
-    }),
-  );
+  handle(status, run, async () => (await handlers()).handleStatus);
 
   addVerify(program, run);
 
@@ -224,18 +214,14 @@ ${SILENT_HELP}
 Example:
   barista link depot=127.0.0.1:7071 --at 127.0.0.1:7070`,
     );
-  onAction<readonly [Peer]>(link, 'one', run, ([peer]) =>
-    handledBy(async () => (await import('./replica-run.js')).handleLink, { kind: 'link', peer }),
-  );
+  handle(link, run, async () => (await handlers()).handleLink);
 
   const unlink = addCommand(program, 'unlink', 'one')
     .summary('remove the link between two replicas')
     .description('Removes the link between two replicas, until "barista link". A missing link is not an error.')
     .argument('<ID>', 'the other replica', id)
     .addHelpText('after', `${SILENT_HELP}\nExample:\n  barista unlink depot --at 127.0.0.1:7070`);
-  onAction(unlink, 'one', run, ([peer = '']) =>
-    handledBy(async () => (await import('./replica-run.js')).handleUnlink, { kind: 'unlink', peer }),
-  );
+  handle(unlink, run, async () => (await handlers()).handleUnlink);
   addThrottleCommand(program, run);
 
   const retire = addCommand(program, 'retire', 'one')
@@ -262,13 +248,7 @@ ${SILENT_HELP}
 Example:
   barista retire till-7 --at 127.0.0.1:7070`,
     );
-  onAction<readonly [string]>(retire, 'one', run, ([id], { force }) =>
-    handledBy(async () => (await import('./retire-run.js')).handleRetire, {
-      kind: 'retire',
-      id,
-      force: force === true,
-    }),
-  );
+  handle(retire, run, async () => (await import('./retire-run.js')).handleRetire);
 
   const compact = addCommand(program, 'compact', 'one')
     .summary('compact the write log of a replica')
@@ -287,12 +267,7 @@ ${PRINTING_HELP}
 Example:
   barista compact --at 127.0.0.1:7070`,
     );
-  onAction(compact, 'one', run, (_words, { purge }) =>
-    handledBy(async () => (await import('./replica-run.js')).handleCompact, {
-      kind: 'compact',
-      purge: purge === true,
-    }),
-  );
+  handle(compact, run, async () => (await handlers()).handleCompact);
 
   const log = addCommand(program, 'log', 'one')
     .summary('print the write log of a replica')
@@ -301,5 +276,5 @@ Example:
       'after',
       `${LOG_HELP}${DATE_HELP}${PRINTING_HELP}\nExample:\n  barista log --at 127.0.0.1:7070 | tail`,
     );
-  onAction(log, 'one', run, () => handledBy(async () => (await import('./replica-run.js')).handleLog, { kind: 'log' }));
+  handle(log, run, async () => (await handlers()).handleLog);
 }

@@ -5,11 +5,10 @@ import { databaseNameError } from '../../group/machine/database-name.js';
 import { wrongPath } from '../../group/machine/tree-path.js';
 import { notEmpty } from '../empty-options.js';
 import { HELP_LAYOUT } from '../help.js';
-import { addCommand, connecting, onAction, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
-import { handledBy } from '../kv/client-request.js';
+import { addCommand, connecting, handle, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
 import { duration, id, RepeatedOption, ttl } from '../option-values.js';
 import { addAction, addParent } from '../subcommands.js';
-import type { GrantFlags } from './permission-run.js';
+import { type AuthorityFlags, hasGrants, type LimitFlags, type UserFlags } from './permission-flags.js';
 
 const USER_HELP = `
 Permissions are signed with the CA key and replicate like writes, so any replica
@@ -70,6 +69,8 @@ const NO_PREFIX = '\0';
 
 const collected = (text: string, before: readonly string[] = []): readonly string[] => [...before, text];
 
+const handlers = () => import('./permission-run.js');
+
 function addUserCommand(program: Command, run: Run): void {
   const description = 'Manages user permissions in a cluster that uses TLS certificates.';
   const parent = addParent(program, 'user', 'grant and revoke user permissions', description, USER_HELP);
@@ -83,15 +84,6 @@ function addUserCommand(program: Command, run: Run): void {
       .option('--note <text>', 'a note for audits')
       .addOption(waitOption())
       .addOption(waitTimeoutOption());
-  const handler = async () => (await import('./permission-run.js')).handleUser;
-  const changeOf = (name: string, options: Readonly<Record<string, unknown>>) =>
-    ({
-      kind: 'user',
-      name,
-      authority: requiredAuthority(options),
-      note: textOf(options['note']),
-      waitMs: waitMsOf(options),
-    }) as const;
 
   const add = granting(
     action(
@@ -101,16 +93,19 @@ function addUserCommand(program: Command, run: Run): void {
       GRANTS_HELP,
     ),
   ).option('--no-token', 'do not create a token, for a user with a certificate');
-  onAction(changing(add), 'first', run, ([name = ''], options) => {
-    const change = changeOf(name, options);
-    refuseReservedName(name);
-    const granted = grantsIn(add);
-    if (granted.grants === null) {
+  handle(
+    changing(add),
+    run,
+    async () => (await handlers()).addUser,
+    (name: string, flags: UserFlags) => {
+      requireAuthority(flags);
+      refuseReservedName(name);
+      checkGrants(add);
+      if (hasGrants(flags)) return;
       const advice = 'Specify at least one: --read, --write PREFIX, --write-database NAME, --admin, --replicate.';
       throw new BaristaError('ERR_OPTION', `user add grants ${name} no permissions`, { advice });
-    }
-    return handledBy(handler, { ...change, ...granted, subcommand: 'add', newToken: options['token'] !== false });
-  });
+    },
+  );
 
   const change = granting(
     action(
@@ -120,13 +115,14 @@ function addUserCommand(program: Command, run: Run): void {
       GRANTS_HELP,
     ),
   ).option('--new-token', 'print a new token and invalidate the old one');
-  onAction(changing(change), 'first', run, ([name = ''], options) =>
-    handledBy(handler, {
-      ...changeOf(name, options),
-      ...grantsIn(change),
-      subcommand: 'change',
-      newToken: options['newToken'] === true,
-    }),
+  handle(
+    changing(change),
+    run,
+    async () => (await handlers()).changeGrants,
+    (_name, flags) => {
+      requireAuthority(flags);
+      checkGrants(change);
+    },
   );
 
   const remove = action(
@@ -134,24 +130,28 @@ function addUserCommand(program: Command, run: Run): void {
     'revoke all permissions of a user',
     'Each replica applies that as soon as it receives the change.',
   );
-  onAction(changing(remove), 'first', run, ([name = ''], options) =>
-    handledBy(handler, { ...changeOf(name, options), subcommand: 'remove' }),
+  handle(
+    changing(remove),
+    run,
+    async () => (await handlers()).removeUser,
+    (_name, flags) => requireAuthority(flags),
   );
 
   const list = action('list', 'print the permissions of users and replicas', '', LIST_HELP)
     .argument('[NAME]', 'a user or replica', id)
     .option('--json', 'print JSON');
-  onAction(list, 'first', run, ([name = null], { authority, json }) =>
-    handledBy(handler, { kind: 'user', subcommand: 'list', name, authority: textOf(authority), json: json === true }),
-  );
+  handle(list, run, async () => (await handlers()).listUsers);
 
   const reissue = action(
     'reissue',
     'sign the permissions with a new CA',
     'Tokens stay valid. --tls-ca must contain both the old CA and the new one.',
   ).argument('[NAME]', 'a user or replica (default: all)', id);
-  onAction(reissue, 'first', run, ([name = null], options) =>
-    handledBy(handler, { kind: 'user', subcommand: 'reissue', name, authority: requiredAuthority(options) }),
+  handle(
+    reissue,
+    run,
+    async () => (await handlers()).reissueUsers,
+    (_name, flags) => requireAuthority(flags),
   );
 }
 
@@ -187,8 +187,8 @@ function granting(command: Command): Command {
   );
 }
 
-/** Reads the options of `granting`. `grants` is null if they name no permission. */
-function grantsIn(command: Command): { readonly grants: GrantFlags | null; readonly forMs: number | 'never' | null } {
+/** Checks the options of `granting`. */
+function checkGrants(command: Command): void {
   const [, extra] = command.args;
   if (extra !== undefined) {
     const advice =
@@ -197,13 +197,14 @@ function grantsIn(command: Command): { readonly grants: GrantFlags | null; reado
       advice,
     });
   }
-  const options = command.opts();
-  const { replicate, admin, readDatabase, writeDatabase, readTree, writeTree } = options as GrantFlags;
-  const grants = { ...prefixesIn(options), replicate, admin, readDatabase, writeDatabase, readTree, writeTree };
-  return {
-    grants: Object.values(grants).some((role) => role !== undefined) ? grants : null,
-    forMs: options['for'] ?? null,
-  };
+
+  // An option without a prefix, beside one with a prefix, has probably lost it to an unset variable.
+  const { read = [], write = [] } = command.opts<UserFlags>();
+  const role = read.includes('') ? 'read' : write.includes('') ? 'write' : null;
+  if (role !== null && [...read, ...write].some((prefix) => prefix !== '')) {
+    const advice = `Nothing was changed. Give --${role} a prefix of its own, or use --${role}-all for all keys.`;
+    throw new BaristaError('ERR_OPTION', `--${role} has no prefix, and would cover all keys`, { advice });
+  }
 }
 
 /** Adds the commands that manage the permissions of users and replicas. */
@@ -227,25 +228,20 @@ export function addPermissionCommands(program: Command, run: Run): void {
     .addOption(waitOption())
     .addOption(waitTimeoutOption())
     .addHelpText('after', LIMIT_HELP);
-  onAction(limit, 'first', run, ([replica = ''], options) => {
-    const { to, revoke, lift, accept, note } = options;
-    if ([to, revoke, lift, accept].filter((one) => one !== undefined).length !== 1) {
-      throw new BaristaError('ERR_OPTION', 'limit requires exactly one of --to PREFIX, --revoke, --lift and --accept');
-    }
-    if (accept === true) {
-      const task = { kind: 'limit', replica, authority: requiredAuthority(options) } as const;
-      return handledBy(async () => (await import('./permission-run.js')).handleAccept, task);
-    }
-    const prefixes = (to as readonly string[] | undefined) ?? (lift === true ? [''] : []);
-    return handledBy(async () => (await import('./permission-run.js')).handleLimit, {
-      kind: 'limit',
-      replica,
-      prefixes,
-      authority: requiredAuthority(options),
-      note: textOf(note),
-      waitMs: waitMsOf(options),
-    });
-  });
+  handle(
+    limit,
+    run,
+    async () => (await handlers()).handleLimit,
+    (_id, flags: LimitFlags) => {
+      const { to, revoke, lift, accept } = flags;
+      if ([to, revoke, lift, accept].filter((one) => one !== undefined).length !== 1)
+        throw new BaristaError(
+          'ERR_OPTION',
+          'limit requires exactly one of --to PREFIX, --revoke, --lift and --accept',
+        );
+      requireAuthority(flags);
+    },
+  );
 }
 
 export function prefixesOption(help: string): Option {
@@ -268,25 +264,10 @@ export function waitTimeoutOption(): Option {
     .default(60_000, '1m');
 }
 
-export function waitMsOf({ wait, replicationTimeout }: Readonly<Record<string, unknown>>): number | null {
-  return wait === true ? (replicationTimeout as number) : null;
-}
-
 function roleOption(role: string, help: string): Option {
   return new RepeatedOption(`--${role} [prefix]`, help)
     .preset(NO_PREFIX)
     .argParser((text, before?: readonly string[]) => collected(text === NO_PREFIX ? '' : notEmpty(text), before));
-}
-
-/** The prefixes to read and to write. An option without one, beside one with one, has probably lost it to an unset variable. */
-function prefixesIn(options: Readonly<Record<string, unknown>>): Pick<GrantFlags, 'read' | 'write'> {
-  const { read, write } = options as GrantFlags;
-  const role = read?.includes('') === true ? 'read' : write?.includes('') === true ? 'write' : null;
-  if (role !== null && [...(read ?? []), ...(write ?? [])].some((prefix) => prefix !== '')) {
-    const advice = `Nothing was changed. Give --${role} a prefix of its own, or use --${role}-all for all keys.`;
-    throw new BaristaError('ERR_OPTION', `--${role} has no prefix, and would cover all keys`, { advice });
-  }
-  return { read: options['readAll'] === true ? [''] : read, write: options['writeAll'] === true ? [''] : write };
 }
 
 function exactOption(flags: string, help: string, parse: (text: string) => string): Option {
@@ -308,13 +289,9 @@ function subtree(text: string): string {
   return path;
 }
 
-/** Returns the option `--authority`, which a command needs to sign `what`. */
-export function requiredAuthority({ authority }: Readonly<Record<string, unknown>>, what = 'permissions'): string {
-  if (typeof authority === 'string') return authority;
+/** Throws without the option `--authority`, which a command needs to sign `what`. */
+export function requireAuthority({ authority }: Partial<AuthorityFlags>, what = 'permissions'): void {
+  if (authority !== undefined) return;
   const advice = 'Specify the directory created by `barista certs init`: --authority DIR.';
   throw new BaristaError('ERR_OPTION', `the CA key is required to sign ${what}`, { advice });
-}
-
-function textOf(option: unknown): string | null {
-  return typeof option === 'string' ? option : null;
 }

@@ -20,32 +20,28 @@ import { printMessage } from '../print-message.js';
 import { showLines } from '../standard-streams.js';
 import { Adoptions, type Renewal } from './adoption.js';
 import { membersOutsideStore, statusForAuthority } from './known-replicas.js';
+import type { AuthorityFlags, WaitFlags } from './permission-flags.js';
 import { awaitChange } from './permission-waits.js';
 
-export interface RenewTask {
-  readonly kind: 'certs';
-  /** The directory with the CA key. */
-  readonly authority: string;
+interface RenewFlags extends AuthorityFlags, WaitFlags {
   readonly days: number;
-  /** How long to wait until all replicas have their certificates; null not to wait. */
-  readonly waitMs: number | null;
 }
 
 type Published = Renewal & { readonly stamp: AcceptStamp };
 
 /** Executes `barista certs renew`. */
-export async function handleRenew(request: ClientRequest, task: RenewTask): Promise<number> {
+export async function handleRenew(request: ClientRequest, flags: RenewFlags): Promise<number> {
   const { timeoutMs } = request;
-  const authority = authorityIn(task.authority);
-  const status = await statusForAuthority(request, task);
-  const tls = credentialsOf(task, request.tls);
-  const adoptions = new Adoptions(request, task, status);
-  const [inUse, outside] = await Promise.all([adoptions.reported(), membersOutsideStore(request, task, status)]);
+  const authority = authorityIn(flags.authority);
+  const status = await statusForAuthority(request, flags);
+  const tls = credentialsOf(flags, request.tls);
+  const adoptions = new Adoptions(request, flags, status);
+  const [inUse, outside] = await Promise.all([adoptions.reported(), membersOutsideStore(request, flags, status)]);
   const problems: string[] = [];
   await withReplica({ ...request, at: [status.at], tls }, async (replica) => {
     const records = (await listRecords(replica, timeoutMs, null, tls)).map(({ record }) => record);
     const revoked = new Set(records.filter((it) => it.kind === 'replica' && isEmpty(it.grants)).map((it) => it.name));
-    const issued = await issuedCertificates(task.authority, authority, replica, timeoutMs);
+    const issued = await issuedCertificates(flags.authority, authority, replica, timeoutMs);
     const { members, retired } = membersOf(status);
     const renewals: Published[] = [];
     for (const id of [...new Set([...members, ...retired, ...issued.keys(), ...outside.map((it) => it.id)])].sort(
@@ -59,33 +55,35 @@ export async function handleRenew(request: ClientRequest, task: RenewTask): Prom
       if (link !== undefined)
         problems.push(`replica ${id} was not renewed: no link leads to it. Run \`${link}\`, and renew again`);
       else if (skipped !== null) await showLines([`skipped ${printable(id)}: ${skipped}`]);
-      else if (earlier.length === 0) problems.push(unknownKeyProblem(id, task.authority));
+      else if (earlier.length === 0) problems.push(unknownKeyProblem(id, flags.authority));
       // It could not receive a renewal, which would only hide it from the next run of this command.
       else if (lastExpiry(earlier) < Date.now()) problems.push(expiredProblem(id, lastExpiry(earlier)));
       else {
         const hasOlderKey = lastExpiry(all.filter((one) => !earlier.includes(one))) > Date.now();
-        const renewal = { id, hasOlderKey, ...(await renew(replica, timeoutMs, task, authority, id, earlier)) };
+        const renewal = { id, hasOlderKey, ...(await renew(replica, timeoutMs, flags, authority, id, earlier)) };
         const ends = inUse.get(id) ?? Number.POSITIVE_INFINITY;
         // The replica may have adopted an earlier renewal without reporting it, so its certificate is still renewed.
         if (ends < Date.now()) problems.push(lockedOutProblem(id, ends));
         else renewals.push(renewal);
       }
     }
-    warnOfAuthority(authority, task.days);
+    warnOfAuthority(authority, flags.days);
     for (const problem of problems) printMessage(problem);
     const last = renewals.at(-1);
     if (last === undefined) return;
-    if (task.waitMs === null) {
+    if (!flags.wait) {
       for (const renewal of renewals) warnOfOlderKey(renewal);
       return printMessage('each replica adopts its certificate when it next syncs; --wait checks that');
     }
 
-    const deadline = performance.now() + task.waitMs;
+    const deadline = performance.now() + flags.replicationTimeout;
     const unawaited = new Set([...revoked, ...[...members].filter((id) => !renewals.some((it) => it.id === id))]);
-    await awaitChange(replica, { timeoutMs, waitMs: task.waitMs }, last.stamp, unawaited).catch((thrown) => {
-      // The next step names each replica that is late.
-      if (toBaristaError(thrown).code !== 'ERR_TIMEOUT') throw thrown;
-    });
+    await awaitChange(replica, { timeoutMs, waitMs: flags.replicationTimeout }, last.stamp, unawaited).catch(
+      (thrown) => {
+        // The next step names each replica that is late.
+        if (toBaristaError(thrown).code !== 'ERR_TIMEOUT') throw thrown;
+      },
+    );
     const unadopted = await adoptions.problems(renewals, deadline);
     for (const problem of unadopted) printMessage(problem);
     problems.push(...unadopted);
@@ -106,7 +104,7 @@ function membersOf(status: Status): { readonly members: ReadonlySet<string>; rea
 async function renew(
   replica: ReplicaConnection,
   timeoutMs: number,
-  task: RenewTask,
+  flags: RenewFlags,
   authority: Authority,
   id: string,
   earlier: readonly X509Certificate[],
@@ -114,11 +112,11 @@ async function renew(
   const { publicKey, validFrom } = earlier[0] as X509Certificate;
   // A renewal that began before the key's first certificate would make the key older than one that it has replaced.
   // One that began later would be rejected by a peer whose clock is behind.
-  const validity = { from: Date.parse(validFrom), until: endOf(task.days) };
+  const validity = { from: Date.parse(validFrom), until: endOf(flags.days) };
   const certificate = certify(clusterOf(authority), { kind: 'replica', name: id }, publicKey, validity, authority);
   const stamp = await publish(replica, timeoutMs, authority, id, certificate);
   try {
-    saveIssued(task.authority, authority, id, certificate);
+    saveIssued(flags.authority, authority, id, certificate);
   } catch (thrown) {
     // The key is unchanged, so a read-only directory lacks nothing that a later renewal needs.
     printMessage(`saved no copy of the certificate: ${messageOf(thrown)}`);

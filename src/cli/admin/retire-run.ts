@@ -11,14 +11,12 @@ import type { ClientRequest } from '../kv/client-request.js';
 import { withReplica } from '../kv/connections.js';
 import { printMessage } from '../print-message.js';
 
-export interface RetireTask {
-  readonly kind: 'retire';
-  readonly id: string;
-  /** True to give up the data that only the retired replica is known to have. */
-  readonly force: boolean;
-}
-
-export async function handleRetire(request: ClientRequest, { id, force }: RetireTask): Promise<number> {
+/** `force` gives up the data that only the retired replica is known to have. */
+export async function handleRetire(
+  request: ClientRequest,
+  id: string,
+  { force }: { readonly force?: true },
+): Promise<number> {
   const { timeoutMs } = request;
   const say = (line: string): void => printMessage(printable(line));
   return withReplica(request, async (replica) => {

@@ -21,29 +21,25 @@ import { printMessage } from '../print-message.js';
 import { showLines } from '../standard-streams.js';
 import { updateAuthority } from './keep-revocations.js';
 import { statusForAuthority, warnOfUnenforced } from './known-replicas.js';
+import type { AuthorityFlags } from './permission-flags.js';
 
-export interface RevokeTask {
-  readonly kind: 'certs';
-  readonly replica: string;
-  /** The directory with the CA key. */
-  readonly authority: string;
-  /** The invitation or certificate whose key stays admitted; null for the last replacement. */
-  readonly keep: string | null;
+interface RevokeFlags extends AuthorityFlags {
+  /** The invitation or certificate whose key stays admitted; by default the last replacement. */
+  readonly keep?: string;
 }
 
 /** Executes `barista certs revoke`. It signs the record of `invite --replace` for a key that exists already. */
-export async function handleRevoke(request: ClientRequest, task: RevokeTask): Promise<number> {
+export async function handleRevoke(request: ClientRequest, id: string, flags: RevokeFlags): Promise<number> {
   const { timeoutMs } = request;
-  const { replica: id } = task;
-  const authority = authorityIn(task.authority);
-  const chosen = task.keep === null ? null : certificateIn(task.keep, id, authority);
-  const status = await statusForAuthority(request, task);
-  await warnOfUnenforced(request, task, status);
+  const authority = authorityIn(flags.authority);
+  const chosen = flags.keep === undefined ? null : certificateIn(flags.keep, id, authority);
+  const status = await statusForAuthority(request, flags);
+  await warnOfUnenforced(request, id, flags, status);
 
-  return withReplica({ ...request, at: [status.at], tls: credentialsOf(task, request.tls) }, async (replica) => {
-    const issued = (await issuedCertificates(task.authority, authority, replica, timeoutMs)).get(id) ?? [];
+  return withReplica({ ...request, at: [status.at], tls: credentialsOf(flags, request.tls) }, async (replica) => {
+    const issued = (await issuedCertificates(flags.authority, authority, replica, timeoutMs)).get(id) ?? [];
     const records = recordsIn(await replacementRecords(authority, replica, timeoutMs), authority);
-    const kept = chosen ?? keptByDefault(task, issued, records);
+    const kept = chosen ?? keptByDefault(id, flags.authority, issued, records);
     const keys = firstOfEachKey(kept === undefined ? issued : [...issued, kept]);
     const position = keys.findIndex((one) => kept !== undefined && isSameKey(one, kept));
     // A single key may be the stolen one, if its replacement was invited from another copy of the CA's directory.
@@ -55,7 +51,7 @@ export async function handleRevoke(request: ClientRequest, task: RevokeTask): Pr
       });
 
     await publish(replica, timeoutMs, authority, id, kept, keys.slice(0, position).map(hashOfKey));
-    await updateAuthority(task.authority, replica, timeoutMs);
+    await updateAuthority(flags.authority, replica, timeoutMs);
     await showLines(keys.map((one, at) => `${at < position ? 'revoked' : 'kept'} ${printable(id)} ${describe(one)}`));
     if (chosen === null && position < keys.length - 1)
       printMessage('the later invitations were made without --replace. If one of them is in use, name it with --keep');
@@ -75,7 +71,8 @@ function firstOfEachKey(certificates: readonly X509Certificate[]): readonly X509
  * keeping an unused one would lock out the running machine.
  */
 function keptByDefault(
-  { replica: id, authority: folder }: RevokeTask,
+  id: string,
+  folder: string,
   issued: readonly X509Certificate[],
   records: readonly CertificateRecord[],
 ): X509Certificate | undefined {

@@ -1,18 +1,9 @@
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import type { ReplicaId } from '../../base/ids.js';
-import type { ThrottleRequest } from '../../kv/core/messages/admin.js';
-import { addCommand, onAction, type Run, SILENT_HELP } from '../kv/client-command.js';
-import { handledBy } from '../kv/client-request.js';
+import { addCommand, handle, type Run, SILENT_HELP } from '../kv/client-command.js';
 import { id } from '../option-values.js';
 import { rate } from '../throttle-options.js';
-
-interface Flags {
-  readonly hub?: true;
-  readonly rate?: { readonly bytesPerSecond: number | null };
-  readonly pause?: true;
-  readonly resume?: true;
-}
+import type { ThrottleFlags } from './replica-run.js';
 
 export function addThrottleCommand(program: Command, run: Run): void {
   const command = addCommand(program, 'throttle', 'one')
@@ -37,19 +28,13 @@ Examples:
   barista throttle office --rate 20kB --at 127.0.0.1:7070
   barista throttle --hub --pause --at 127.0.0.1:7070`,
     );
-  onAction<readonly [string | undefined]>(command, 'one', run, ([peer]) =>
-    handledBy(async () => (await import('./replica-run.js')).handleThrottle, {
-      kind: 'throttle',
-      change: changeOf(peer, command.opts<Flags>()),
-    }),
-  );
+  handle(command, run, async () => (await import('./replica-run.js')).handleThrottle, checkThrottle);
 }
 
-function changeOf(peer: string | undefined, { hub, rate, pause, resume }: Flags): ThrottleRequest {
+function checkThrottle(peer: string | undefined, { hub, rate, pause, resume }: ThrottleFlags): void {
   const advice = 'For example: barista throttle office --rate 20kB.';
   if ((peer === undefined) === (hub === undefined))
     throw new BaristaError('ERR_OPTION', 'throttle requires either the ID of a replica or --hub', { advice });
   if ((rate ?? pause ?? resume) === undefined)
     throw new BaristaError('ERR_OPTION', 'throttle requires --rate, --pause or --resume', { advice });
-  return { peer: (peer as ReplicaId | undefined) ?? null, ...rate, paused: pause ?? (resume && false) };
 }

@@ -1,6 +1,5 @@
 import { type Command, Option } from 'commander';
-import { addCommand, type Run, runAt } from '../kv/client-command.js';
-import { handledBy } from '../kv/client-request.js';
+import { addCommand, localRequestOf, type Run, requestOf } from '../kv/client-command.js';
 import { portOrAny } from '../option-values.js';
 
 const HELP = `
@@ -33,22 +32,8 @@ export function addConsoleCommand(program: Command, run: Run): void {
     )
     .option('--json', 'print JSON, for programs')
     .addHelpText('after', HELP);
-  command.action(({ at, timeout, port, engine = '', json = false }: ConsoleFlags) => {
-    const task = handledBy(async () => (await import('./console-run.js')).handleConsole, {
-      kind: 'console',
-      port,
-      engine: engine === '' ? null : engine,
-      json,
-    });
-    if (at === undefined && engine !== '') return run({ at: [], timeoutMs: timeout, tls: null, goal: null, task });
-    return runAt(command, 'each', run, () => task);
-  });
-}
-
-interface ConsoleFlags {
-  readonly at?: unknown;
-  readonly timeout: number;
-  readonly port: number;
-  readonly engine?: string;
-  readonly json?: boolean;
+  const load = async () => (await import('./console-run.js')).handleConsole;
+  command.action(async ({ at, engine = '' }: { at?: unknown; engine?: string }) =>
+    run(at === undefined && engine !== '' ? localRequestOf(command, load) : await requestOf(command, load)),
+  );
 }

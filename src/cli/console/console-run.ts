@@ -15,15 +15,20 @@ interface ConsoleOptions extends WatchOptions {
   readonly json: boolean;
 }
 
-export type ConsoleTask = { readonly kind: 'console' } & Pick<ConsoleOptions, 'engine' | 'port' | 'json'>;
+interface ConsoleFlags {
+  readonly port: number;
+  readonly engine?: string;
+  readonly json?: boolean;
+}
 
 /** Runs `barista console`. Returns 0 once it is listening. */
-export async function handleConsole({ at, timeoutMs, tls }: ClientRequest, task: ConsoleTask): Promise<number> {
-  const url = await openConsole({ at, timeoutMs, tlsAt: () => tls, sandbox: null, ...task });
+export async function handleConsole(
+  { at, timeoutMs, tls }: ClientRequest,
+  { port, engine, json = false }: ConsoleFlags,
+): Promise<number> {
+  const url = await openConsole({ at, timeoutMs, tlsAt: () => tls, sandbox: null, port, engine: engine || null, json });
   process.stdout.write(
-    task.json
-      ? jsonLine(url)
-      : `Open the console in a browser. The link works once:\n  ${url}\n\nPress Ctrl-C to stop.\n`,
+    json ? jsonLine(url) : `Open the console in a browser. The link works once:\n  ${url}\n\nPress Ctrl-C to stop.\n`,
   );
   return 0;
 }

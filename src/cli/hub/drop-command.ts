@@ -1,8 +1,7 @@
 import { type Command, Option } from 'commander';
-import { addCommand, onAction, type Run } from '../kv/client-command.js';
-import { handledBy } from '../kv/client-request.js';
+import { addCommand, handle, type Run } from '../kv/client-command.js';
 import { age, oneOf } from '../option-values.js';
-import { hubCaOption, hubOption, hubTokenOption, type SiteFlags } from './site-options.js';
+import { hubCaOption, hubOption, hubTokenOption } from './site-options.js';
 
 const HELP = `
 Run it at a replica of a site. It asks the hub about each key in the range, and
@@ -48,18 +47,5 @@ export function addDropCommand(program: Command, run: Run): void {
     .addOption(hubCaOption())
     .addHelpText('after', HELP);
 
-  onAction(command, 'one', run, (_words, { prefix, before, dryRun, attachments, minAge, json }) =>
-    handledBy(async () => (await import('./drop-run.js')).handleDrop, {
-      kind: 'drop',
-      range: {
-        prefix: prefix as string,
-        before: before as string,
-        dryRun: dryRun === true,
-        ...(minAge !== undefined && { minAgeMs: minAge as number }),
-        ...(attachments !== undefined && { attachments: attachments as 'keep' | 'discard' }),
-      },
-      isJson: json === true,
-      flags: command.opts<SiteFlags>(),
-    }),
-  );
+  handle(command, run, async () => (await import('./drop-run.js')).handleDrop);
 }

@@ -19,11 +19,9 @@ import { directLink, throughReplica } from './drop-hub.js';
 import { counted, printScope } from './scope.js';
 import { hubOf, type SiteFlags } from './site-options.js';
 
-interface DropTask {
-  readonly kind: 'drop';
-  readonly range: DropOptions;
-  readonly isJson: boolean;
-  readonly flags: SiteFlags;
+interface DropFlags extends SiteFlags, Omit<DropOptions, 'minAgeMs'> {
+  readonly minAge?: number;
+  readonly json?: true;
 }
 
 /** The keys with one outcome. */
@@ -34,8 +32,9 @@ interface Keys {
 }
 
 /** Runs `barista drop`. Returns 1 if keys of the range stay, unless the caller has asked for that. */
-export async function handleDrop(request: ClientRequest, task: DropTask): Promise<number> {
-  const { range, isJson } = task;
+export async function handleDrop(request: ClientRequest, flags: DropFlags): Promise<number> {
+  const { minAge, json: isJson } = flags;
+  const range = { ...flags, ...(minAge !== undefined && { minAgeMs: minAge }) };
   checkRange(range);
 
   const none = (): Keys => ({ count: 0, first: '', last: '' });
@@ -46,7 +45,7 @@ export async function handleDrop(request: ClientRequest, task: DropTask): Promis
   };
   const verb = range.dryRun === true ? 'would drop' : 'dropped';
   const summary = (): string => `${verb} ${counted(keys.dropped.count, 'key')}`;
-  const { dropped, kept, attachments = 0, young = 0 } = await drop(request, task, note, summary);
+  const { dropped, kept, attachments = 0, young = 0 } = await drop(request, range, flags, note, summary);
 
   if (dropped > 0)
     printScope([`barista: ${summary()}, from ${quotedKey(keys.dropped.first)} to ${quotedKey(keys.dropped.last)}`]);
@@ -73,7 +72,8 @@ export async function handleDrop(request: ClientRequest, task: DropTask): Promis
 
 async function drop(
   request: ClientRequest,
-  { range, flags }: DropTask,
+  range: DropOptions,
+  flags: SiteFlags,
   note: (key: string, outcome: KeyOutcome) => void,
   summary: () => string,
 ): Promise<Dropped> {

@@ -4,7 +4,7 @@ import { eraseKey, keysUnder, requireErasable, siteNamed } from '../../hub/admin
 import type { Engine, KeyCount, Site } from '../../hub/engine.js';
 import { continuationLines, quotedKey } from '../continuations.js';
 import { printFailure } from '../standard-streams.js';
-import type { HubRequest } from './hub-command.js';
+import type { HubFlags } from './hub-command.js';
 import { counted, printResult, printScope } from './scope.js';
 
 /** The most longer keys that are read to show what a key does not match. */
@@ -26,12 +26,8 @@ interface Match extends Target {
 type Remainder = readonly [message: string, advice: string];
 
 /** Runs `barista hub erase`. Returns 1 if the site, one of its feeds or the hub may still have what the operator meant. */
-export async function erase(engine: Engine, request: HubRequest): Promise<number> {
-  const {
-    words: [name = '', ...keys],
-    prefix: prefixes = [],
-    yes,
-  } = request;
+export async function erase(engine: Engine, name: string, keys: readonly string[], flags: HubFlags): Promise<number> {
+  const { prefix: prefixes = [], yes } = flags;
   const site = await siteNamed(engine, name);
   await requireErasable(engine, site, [...keys, ...prefixes]);
 

@@ -1,15 +1,13 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import type { EntryForm } from '../../formats/entry-reader.js';
 import { LOG_LEVELS, type LogLevel } from '../../server/log.js';
-import { formOf, formOptions } from '../form-options.js';
+import { formOptions } from '../form-options.js';
 import { metricsTokenOption } from '../metrics-options.js';
 import { host, id, oneOf, portOrAny, RepeatedOption, ttl } from '../option-values.js';
 import { addAction, addParent } from '../subcommands.js';
 import { tlsKeyOption } from '../tls-options.js';
 
 export interface HubFlags {
-  readonly engine: string;
   readonly host: string;
   readonly port: number;
   readonly tlsCert?: string;
@@ -37,12 +35,11 @@ export interface HubFlags {
   readonly yes?: true;
 }
 
-export interface HubRequest extends HubFlags {
+export interface HubRequest {
+  readonly engine: string;
   readonly action: string;
-  /** The arguments of the action. */
-  readonly words: readonly string[];
-  /** The format of the file to load. */
-  readonly form: EntryForm;
+  /** The arguments of the action, and then its options. */
+  readonly given: readonly unknown[];
 }
 
 const HELP = `
@@ -72,9 +69,10 @@ export function addHubCommand(program: Command, run: (request: HubRequest) => Pr
     const command = addAction(parent, syntax, summary, details)
       .addOption(engine.env('BARISTA_ENGINE').makeOptionMandatory())
       .addHelpText('after', `\nExit status:\n  0  success\n  1  ${failure}\n  2  invalid option`);
-    return command.action(() =>
-      run({ ...command.opts<HubFlags>(), action: command.name(), words: command.args, form: formOf(command.opts()) }),
-    );
+    return command.action(() => {
+      const { engine, ...flags } = command.opts<{ engine: string }>();
+      return run({ engine, action: command.name(), given: [...command.processedArgs, flags] });
+    });
   };
   action('init', "create the hub's tables");
   addServe(action);

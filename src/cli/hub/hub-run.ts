@@ -11,72 +11,69 @@ import { loadCredentials } from '../../net/tls/credentials.js';
 import { subjectOf } from '../../net/tls/subject.js';
 import { describeFailure, exitWhenOutputFails } from '../failure.js';
 import { forStandardOutput } from '../terminal-output.js';
-import type { HubRequest } from './hub-command.js';
+import { erase } from './erase-run.js';
+import type { HubFlags, HubRequest } from './hub-command.js';
 import { formatSites } from './hub-status.js';
+import { load } from './load-run.js';
+import { forget, remove } from './remove-run.js';
 import { replacedSettings } from './replaced-settings.js';
+import { review } from './review-run.js';
 import { printScope } from './scope.js';
 
+/** Gets each argument of an action, and then its options. May return the exit status. */
+type Handler = (engine: Engine, ...given: never[]) => Promise<unknown>;
+
+const HANDLERS: Readonly<Record<string, Handler>> = {
+  add,
+  delete: (engine, key: string, { feed }: HubFlags) => sendToFeed(engine, feed, [{ key, value: null }]),
+  erase,
+  forget,
+  get,
+  load,
+  put,
+  remove,
+  rename: renameSite,
+  reset,
+  restore: async (engine, site: string, flags: HubFlags) =>
+    (await import('./restore-run.js')).restore(engine, await siteNamed(engine, site), flags),
+  retry,
+  review,
+  revoke: revokeSite,
+  status,
+};
+
 /** Runs an action of `barista hub`. Returns the exit status. */
-export async function runHub(request: HubRequest): Promise<number> {
-  const engine = await openEngine(request.engine);
-  if (request.action === 'serve') return (await import('./serve-run.js')).serve(engine, request);
+export async function runHub({ engine: url, action, given }: HubRequest): Promise<number> {
+  const engine = await openEngine(url);
+  if (action === 'serve') return (await import('./serve-run.js')).serve(engine, given[0] as HubFlags);
   exitWhenOutputFails();
   try {
-    if (request.action === 'init') await engine.init();
+    if (action === 'init') await engine.init();
     await requireSchema(engine);
-    if (request.action === 'get') return await get(engine, request);
-    if (request.action === 'status') return await status(engine, request);
-    if (request.action === 'erase') return await (await import('./erase-run.js')).erase(engine, request);
-    await change(engine, request);
-    return 0;
+    const result = await HANDLERS[action]?.(engine, ...(given as never[]));
+    return typeof result === 'number' ? result : 0;
   } finally {
     await engine.close().catch(() => undefined);
   }
 }
 
-async function change(engine: Engine, request: HubRequest): Promise<void> {
-  const [first = '', second = ''] = request.words;
-  switch (request.action) {
-    case 'add':
-      return add(engine, first, request);
-    case 'revoke':
-      return revokeSite(engine, first);
-    case 'rename':
-      return renameSite(engine, first, second);
-    case 'remove':
-      return (await import('./remove-run.js')).remove(engine, request);
-    case 'forget':
-      return (await import('./remove-run.js')).forget(engine, request);
-    case 'retry':
-      return retry(engine, first);
-    case 'review':
-      return (await import('./review-run.js')).review(engine, request);
-    case 'put':
-      return sendToFeed(engine, request.feed, [
-        { key: first, value: second === '-' ? await standardInput() : Buffer.from(second) },
-      ]);
-    case 'delete':
-      return sendToFeed(engine, request.feed, [{ key: first, value: null }]);
-    case 'load':
-      return (await import('./load-run.js')).load(engine, first, request);
-    case 'restore':
-      return (await import('./restore-run.js')).restore(engine, await siteNamed(engine, first), request);
-    case 'reset':
-      if (request.yes === true) return resetSite(engine, first);
-      throw new BaristaError('ERR_OPTION', `hub reset removes every row that site ${first} no longer has`, {
-        advice:
-          'Nothing was changed. Add --yes to proceed. A site recovers the rows that it lacks without any command, ' +
-          'and those of a revoked replica after `barista hub review`.',
-      });
-    default:
-      return;
-  }
+async function put(engine: Engine, key: string, word: string, { feed }: HubFlags): Promise<void> {
+  await sendToFeed(engine, feed, [{ key, value: word === '-' ? await standardInput() : Buffer.from(word) }]);
+}
+
+async function reset(engine: Engine, site: string, { yes }: HubFlags): Promise<void> {
+  if (yes === true) return resetSite(engine, site);
+  throw new BaristaError('ERR_OPTION', `hub reset removes every row that site ${site} no longer has`, {
+    advice:
+      'Nothing was changed. Add --yes to proceed. A site recovers the rows that it lacks without any command, ' +
+      'and those of a revoked replica after `barista hub review`.',
+  });
 }
 
 async function add(
   engine: Engine,
   site: string,
-  { feeds, prefixes, archive, siteCa, newToken }: HubRequest,
+  { feeds, prefixes, archive, siteCa, newToken }: HubFlags,
 ): Promise<void> {
   const wrong = checkId(site);
   if (wrong !== null) throw wrong;
@@ -99,7 +96,7 @@ async function add(
   }
 }
 
-async function get(engine: Engine, { words: [site = '', key = ''] }: HubRequest): Promise<number> {
+async function get(engine: Engine, site: string, key: string): Promise<number> {
   const wrong = checkKey(key);
   if (wrong !== null) throw wrong;
   await siteNamed(engine, site);
@@ -114,7 +111,7 @@ async function get(engine: Engine, { words: [site = '', key = ''] }: HubRequest)
   return 1;
 }
 
-async function status(engine: Engine, { behind, json }: HubRequest): Promise<number> {
+async function status(engine: Engine, { behind, json }: HubFlags): Promise<number> {
   const [all, now] = [await readStatus(engine), Date.now()];
   const listed = behind === undefined ? all : all.filter((site) => isBehind(site, now - behind));
   const lines = json === true ? listed.map((site) => JSON.stringify(site)) : await formatSites(listed, now);

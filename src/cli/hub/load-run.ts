@@ -10,12 +10,14 @@ import { LIST_BYTES_MAX, LIST_ENTRIES_MAX, LOAD_BYTES_MAX, LOAD_ENTRIES_MAX } fr
 import { checkEntry, type Difference, loadList } from '../../hub/lists.js';
 import { continuationLines } from '../continuations.js';
 import { inputPath } from '../file-argument.js';
-import type { HubRequest } from './hub-command.js';
+import { type FormFlags, formOf } from '../form-options.js';
+import type { HubFlags } from './hub-command.js';
 import { counted, printScope } from './scope.js';
 
 /** Reads and validates a whole file, and then sends its differences to a feed, or prints them. */
-export async function load(engine: Engine, path: string, { feed, form, replace, dryRun }: HubRequest): Promise<void> {
-  const { list, warnings } = await readList(path, form).catch((thrown) => {
+export async function load(engine: Engine, path: string, flags: HubFlags & FormFlags): Promise<void> {
+  const { feed, replace, dryRun } = flags;
+  const { list, warnings } = await readList(path, formOf(flags)).catch((thrown) => {
     const error = thrown instanceof BaristaError ? thrown : fileError('ERR_OPTION', thrown, 'read', path);
     throw withExtraAdvice(error, 'Nothing was sent.');
   });

@@ -1,13 +1,13 @@
 import { BaristaError } from '../../base/errors.js';
 import { contactsNamed, forgetReplica, isRefusedCluster, keysUnder, removeSite, siteNamed } from '../../hub/admin.js';
 import { type Engine, reporterOf } from '../../hub/engine.js';
-import type { HubRequest } from './hub-command.js';
+import type { HubFlags } from './hub-command.js';
 import { counted, printScope } from './scope.js';
 
 /* Standard output stays empty, as scripts expect. */
 
 /** Runs `barista hub remove`. */
-export async function remove(engine: Engine, { words: [name = ''], yes }: HubRequest): Promise<void> {
+export async function remove(engine: Engine, name: string, { yes }: HubFlags): Promise<void> {
   const isCluster = await isRefusedCluster(engine, name);
   const content = isCluster ? null : await contentOf(engine, name);
   printScope([
@@ -28,7 +28,7 @@ export async function remove(engine: Engine, { words: [name = ''], yes }: HubReq
 }
 
 /** Runs `barista hub forget`. */
-export async function forget(engine: Engine, { words: [site = '', replica = ''] }: HubRequest): Promise<void> {
+export async function forget(engine: Engine, site: string, replica: string): Promise<void> {
   const contacts = await contactsNamed(engine, site, replica);
   printScope(
     contacts.map(

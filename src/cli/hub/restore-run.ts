@@ -5,10 +5,10 @@ import { restoreSite } from '../../server/backup/restore-site.js';
 import { adoptBudget } from '../../server/engine.js';
 import { printableLines } from '../printable-lines.js';
 import { inShell } from '../usage-error.js';
-import type { HubRequest } from './hub-command.js';
+import type { HubFlags } from './hub-command.js';
 
 /** Restores a site, and prints the command that starts its replica. */
-export async function restore(engine: Engine, site: Site, { id = '', dataDir = '' }: HubRequest): Promise<void> {
+export async function restore(engine: Engine, site: Site, { id = '', dataDir = '' }: HubFlags): Promise<void> {
   const { keys, terms, isComplete } = await restoreSite(engine, site, id, dataDir, adoptBudget(undefined));
   const words = [
     ...['--id', id, '--cluster', terms.cluster, '--data-dir', dataDir],

@@ -6,11 +6,11 @@ import type { Engine, Site } from '../../hub/engine.js';
 import { acceptWrites, type BarredWrite, barredWrites, excessesOf, rejectWrites } from '../../hub/review.js';
 import { nameStamp } from '../../kv/core/model/write.js';
 import { showLines } from '../standard-streams.js';
-import type { HubRequest } from './hub-command.js';
+import type { HubFlags } from './hub-command.js';
 import { counted, printScope } from './scope.js';
 
 /** Runs `barista hub review`. */
-export async function review(engine: Engine, { words: [name = ''], accept, reject, json }: HubRequest): Promise<void> {
+export async function review(engine: Engine, name: string, { accept, reject, json }: HubFlags): Promise<void> {
   const site = await siteNamed(engine, name);
   if (accept !== undefined) {
     const origins = await acceptWrites(engine, site, accept);

@@ -12,19 +12,19 @@ import { Hangups } from '../../server/hangups.js';
 import { openLog } from '../../server/log.js';
 import { notifyServiceManager } from '../../server/service-manager.js';
 import { metricsTokenIn } from '../metrics-options.js';
-import type { HubRequest } from './hub-command.js';
+import type { HubFlags } from './hub-command.js';
 
 /** Starts a worker, and announces its address as `barista server` does. It runs until a termination signal. */
-export async function serve(engine: Engine, request: HubRequest): Promise<number> {
-  const { host, port, metricsPort, metricsHost, json } = request;
-  const log = openLog('hub', { level: request.logLevel, inWords: process.stderr.isTTY === true && json !== true });
+export async function serve(engine: Engine, flags: HubFlags): Promise<number> {
+  const { host, port, metricsPort, metricsHost, json } = flags;
+  const log = openLog('hub', { level: flags.logLevel, inWords: process.stderr.isTTY === true && json !== true });
   process.stdout.on('error', (error) => log.warn({}, `cannot write to standard output: ${error.message}`));
   let worker: Worker | undefined;
   try {
-    const certificate = certificateOf(request);
+    const certificate = certificateOf(flags);
     const metricsAt = metricsPort === undefined ? null : { host: metricsHost, port: metricsPort };
-    const token = await metricsTokenIn(request.metricsTokenFile);
-    const gate = metricsAt && (await openMetricsGate({ ...metricsAt, token, insecure: request.insecure }));
+    const token = await metricsTokenIn(flags.metricsTokenFile);
+    const gate = metricsAt && (await openMetricsGate({ ...metricsAt, token, insecure: flags.insecure }));
     // A worker that starts during an outage of the engine must outlast it.
     await requireSchema(engine).catch((thrown) => {
       if (!(thrown instanceof BaristaError && thrown.code === 'ERR_ENGINE')) throw thrown;
@@ -38,7 +38,7 @@ export async function serve(engine: Engine, request: HubRequest): Promise<number
         metricsAt,
       ));
     new Hangups(log).reload(() => {
-      const renewed = certificateOf(request);
+      const renewed = certificateOf(flags);
       if (renewed !== null) started.present(renewed);
     });
     // A worker holds nothing, so it can exit at any moment.
@@ -61,7 +61,7 @@ export async function serve(engine: Engine, request: HubRequest): Promise<number
   }
 }
 
-function certificateOf({ tlsCert: cert, tlsKey }: HubRequest): ServerCertificate | null {
+function certificateOf({ tlsCert: cert, tlsKey }: HubFlags): ServerCertificate | null {
   if (cert === undefined) return null;
   const { chain, key } = loadCertificateAndKey(tlsKey === undefined ? { cert } : { cert, key: tlsKey });
   return { cert: chain.join(''), key: key.export({ type: 'pkcs8', format: 'pem' }).toString() };

@@ -8,7 +8,7 @@ import { addresses, count, duration, RepeatedOption } from '../option-values.js'
 import { proxyOption } from '../proxy-option.js';
 import { fullNameOf } from '../subcommands.js';
 import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
-import type { ClientRequest, ClientTask } from './client-request.js';
+import type { ClientRequest } from './client-request.js';
 
 interface Options extends TlsFlags {
   readonly tokenFile?: string;
@@ -31,6 +31,9 @@ const AT_HELP: Readonly<Record<ReplicaChoice, string>> = {
   each: 'a replica address; may be repeated',
   one: 'the replica address',
 };
+
+/** The commands that take exactly one address. */
+const SINGLE = new WeakSet<Command>();
 
 export const SILENT_HELP = `
 Exit status:
@@ -56,6 +59,7 @@ export function addCommand(program: Command, name: string, choice: ReplicaChoice
 
 /** Adds the options of a command that connects to replicas. */
 export function connecting(command: Command, choice: ReplicaChoice, timeout: Timeout = [2000, '2s']): Command {
+  if (choice === 'one') SINGLE.add(command);
   const token = new Option(
     '--token-file <file>',
     'authenticate with a user token instead of a certificate; requires --tls-ca ("-" is standard input)',
@@ -114,68 +118,62 @@ async function withToken(tls: TlsOptions | null, { tokenFile, tlsCert }: Options
   return tls === null || token === '' || tlsCert !== undefined ? tls : { ...tls, token };
 }
 
-/**
- * Sets the action of a command. `taskOf` gets the words of the command, as their parsers returned them, and its
- * options.
- */
-export function onAction<Words extends readonly unknown[] = readonly string[]>(
-  command: Command,
-  choice: ReplicaChoice,
-  run: Run,
-  taskOf: (words: Words, options: Readonly<Record<string, unknown>>) => ClientTask,
-): void {
-  command.action(() => runAt(command, choice, run, taskOf));
-}
-
 /** Gets the request, and then what Commander passes to an action: each argument, and the options. Returns the exit status. */
 type Handler = (request: ClientRequest, ...given: never[]) => Promise<number>;
 
-/** Sets the handler of a command, which is loaded only when the command runs. */
-export function handle(command: Command, run: Run, load: () => Promise<Handler>): void {
-  const [kind = '', subcommand] = fullNameOf(command).split(' ');
-  const keyAt = command.registeredArguments.findIndex((argument) => /^(?:KEY|PATH)$/.test(argument.name()));
-  onAction(command, 'first', run, (words, flags) => ({
-    kind,
-    subcommand,
-    key: words[keyAt],
-    given: [...words, flags],
-    execute: async (request) => (await load())(request, ...(request.task.given as never[])),
-  }));
+/**
+ * Sets the handler of a command, which is loaded only when the command runs. `check` gets the arguments and the
+ * options first, and throws if they do not fit together.
+ */
+export function handle(
+  command: Command,
+  run: Run,
+  load: () => Promise<Handler>,
+  check?: (...given: never[]) => void,
+): void {
+  command.action(async () => {
+    const request = await requestOf(command, load);
+    check?.(...(request.task.given as never[]));
+    await run(request);
+  });
 }
 
-/** Runs a command that connects to replicas. */
-export async function runAt<Words extends readonly unknown[] = readonly string[]>(
-  command: Command,
-  choice: ReplicaChoice,
-  run: Run,
-  taskOf: (words: Words, options: Readonly<Record<string, unknown>>) => ClientTask,
-): Promise<void> {
-  const {
-    at = [],
-    timeout: timeoutMs,
-    replicated = 0,
-    stable = false,
-    replicationTimeout = 0,
-    retryAt,
-  } = command.opts<Options>();
+/** Returns the request of a command that connects to replicas. */
+export async function requestOf(command: Command, load: () => Promise<Handler>): Promise<ClientRequest> {
+  const options = command.opts<Options>();
+  const { at = [], replicated = 0, stable = false, replicationTimeout = 0, retryAt } = options;
   if (at.length === 0) {
     const advice = 'Use --at HOST:PORT, or set BARISTA_AT. To start three local replicas, run `barista cluster`.';
     throw new BaristaError('ERR_OPTION', `${fullNameOf(command)} requires a replica address`, { advice });
   }
-  if (choice === 'one' && at.length > 1) {
+  if (SINGLE.has(command) && at.length > 1) {
     const message = `${fullNameOf(command)} takes one replica address, but was given ${at.length}`;
     throw new BaristaError('ERR_OPTION', message, {
       advice: 'Specify one address with --at, which overrides BARISTA_AT.',
     });
   }
-  const goal =
-    replicated === 0 && !stable ? null : { replicas: replicated, stable, replicationTimeoutMs: replicationTimeout };
-  await run({
+
+  const waits = replicated > 0 || stable;
+  return {
+    ...localRequestOf(command, load),
     at,
-    timeoutMs,
-    tls: await withToken(tlsOf(command.opts<Options>()), command.opts<Options>()),
-    goal,
-    ...(retryAt === undefined ? {} : { retryAt }),
-    task: taskOf(command.processedArgs as unknown as Words, command.opts()),
-  });
+    tls: await withToken(tlsOf(options), options),
+    goal: waits ? { replicas: replicated, stable, replicationTimeoutMs: replicationTimeout } : null,
+    ...(retryAt !== undefined && { retryAt }),
+  };
+}
+
+/** Returns the request of a command whose options need no replica, such as `backup --verify`. */
+export function localRequestOf(
+  command: Command,
+  load: () => Promise<Handler>,
+  words: readonly unknown[] = command.processedArgs,
+): ClientRequest {
+  const options = command.opts<Options>();
+  const [kind = '', subcommand] = fullNameOf(command).split(' ');
+  const keyAt = command.registeredArguments.findIndex((it) => /^(?:KEY|PATH)\b/.test(it.name()) && !it.variadic);
+  const given = [...words, options];
+  const execute = async (request: ClientRequest): Promise<number> => (await load())(request, ...(given as never[]));
+  const task = { kind, subcommand, key: words[keyAt] as string | undefined, given, execute };
+  return { at: [], timeoutMs: options.timeout, tls: tlsOf(options), goal: null, task };
 }

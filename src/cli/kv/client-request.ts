@@ -3,24 +3,16 @@ import type { RetryAt } from '../../client/session/calls.js';
 import type { WriteGoal } from '../../client/wait-for-write.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
 
-/** The task of a client command, with the fields that the advice for its failures uses. */
+/** What a command was asked to do. The advice for its failures uses its name and its key. */
 export interface ClientTask {
   readonly kind: string;
   readonly subcommand?: string | undefined;
   /** The key, or the path of a node. */
   readonly key?: string | undefined;
   /** The arguments of the command, and then its options. */
-  readonly given?: readonly unknown[];
+  readonly given: readonly unknown[];
   /** Loads the handler of the command and runs it. Returns the exit status. */
   readonly execute: (request: ClientRequest) => Promise<number>;
-}
-
-/** Binds a task to its handler, which is loaded only when the command runs. */
-export function handledBy<Task extends Omit<ClientTask, 'execute'>>(
-  load: () => Promise<(request: ClientRequest, task: Task) => Promise<number>>,
-  task: NoInfer<Task>,
-): ClientTask {
-  return { ...task, execute: async (request) => (await load())(request, task) };
 }
 
 /** The request of a command that connects to running replicas. */
@@ -36,4 +28,9 @@ export interface ClientRequest {
   /** Absent for a command that does not write. */
   readonly retryAt?: RetryAt;
   readonly task: ClientTask;
+}
+
+/** The options of a command whose only own option is `--json`. */
+export interface JsonFlags {
+  readonly json?: boolean;
 }

@@ -63,10 +63,6 @@ const BY_COMMAND: Readonly<Record<string, Readonly<Partial<Record<ErrorCode, str
     ERR_GONE:
       'Copy the write ID from `barista conflicts` or `barista history KEY`. If neither lists it, put the value again.',
   },
-  'restore-data': {
-    ERR_STORAGE:
-      'Nothing was saved. Free disk space or choose a directory on another disk, then run the command again.',
-  },
   group: { ERR_GROUP: NO_MEMBER },
   tree: {
     ERR_GROUP: NO_MEMBER,
@@ -119,6 +115,7 @@ export function advisedAt(command: string, error: BaristaError): BaristaError {
 
 /** Adds advice to the failure of a command that connects to replicas. */
 export function advisedFor({ task, at }: ClientRequest, error: BaristaError): BaristaError {
+  if (at.length === 0) return error;
   const advice =
     BY_COMMAND[task.kind]?.[error.code] ?? (mayBeAccepted(error.code) ? unknownOutcomeAdvice(task, at, error) : null);
   return advice === null ? error : error.advised(advice);

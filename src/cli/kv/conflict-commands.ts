@@ -1,23 +1,36 @@
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import type { ConflictSelection } from '../../client/session/calls.js';
 import { readStamp } from '../../client/session/stamp.js';
 import type { AcceptStamp } from '../../kv/core/model/write.js';
+import type { RestoreFlags } from '../admin/backup-run.js';
 import { SIGNED_CA_HELP, signedByOption } from '../admin/bundle-commands.js';
-import type { BundleReadFlags } from '../admin/bundle-run.js';
 import { id, memory, RepeatedOption, stamp } from '../option-values.js';
-import { type TlsFlags, tlsOf } from '../tls-options.js';
 import {
   addCommand,
   addWriteCommand,
-  onAction,
+  handle,
+  localRequestOf,
   PRINTING_HELP,
   type Run,
-  runAt,
+  requestOf,
   SILENT_HELP,
 } from './client-command.js';
-import { handledBy } from './client-request.js';
-import { addKeepOptions, KEPT_HELP, keepTaskOf } from './history-commands.js';
+import { addKeepOptions, KEPT_HELP } from './history-commands.js';
+
+/** The options of `restore` that apply only to a backup. */
+const BACKUP_FLAGS = [
+  'dataDir',
+  'id',
+  'storeOnly',
+  'clone',
+  'tablespace',
+  'memory',
+  'decrypt',
+  'signedBy',
+  'signedCa',
+] as const;
+
+const handlers = () => import('./conflict-run.js');
 
 /** Adds the commands that show the outcome of writes. */
 export function addConflictCommands(program: Command, run: Run): void {
@@ -74,18 +87,14 @@ Example:
   barista history table-4 --at 127.0.0.1:7070`,
     );
   addKeepOptions(history);
-  onAction(
-    history,
-    'nearest',
-    run,
-    ([key], options) =>
-      keepTaskOf(key, options) ??
-      handledBy(async () => (await import('./conflict-run.js')).handleHistory, {
-        kind: 'history',
-        key: key ?? '',
-        json: options['json'] === true,
-      }),
-  );
+  history.action(async (key: string | undefined, { prefix, keep }: { prefix?: string; keep?: number }) => {
+    const request = await requestOf(history, async () =>
+      prefix === undefined ? (await handlers()).handleHistory : (await import('./history-run.js')).handleKeep,
+    );
+    if ((key === undefined) === (prefix === undefined) || (key !== undefined && keep !== undefined))
+      throw new BaristaError('ERR_OPTION', 'history takes either a key, or --prefix and optionally --keep');
+    await run(request);
+  });
 
   const conflicts = addCommand(program, 'conflicts', 'nearest')
     .summary('list writes that lost a conflict')
@@ -139,15 +148,7 @@ Examples:
   barista conflicts --json --since "$cursor" --at 127.0.0.1:7070 \\
       --at 127.0.0.1:7071`,
     );
-  onAction(conflicts, 'nearest', run, ([prefix = ''], options) =>
-    handledBy(async () => (await import('./conflict-run.js')).handleConflicts, {
-      kind: 'conflicts',
-      prefix,
-      since: String(options['since']),
-      json: options['json'] === true,
-      isCount: options['count'] === true,
-    }),
-  );
+  handle(conflicts, run, async () => (await handlers()).handleConflicts);
 
   const dismiss = addWriteCommand(program, 'dismiss', 'nearest')
     .summary('remove conflicts from the list')
@@ -168,16 +169,7 @@ Examples:
   barista dismiss table-4 3546816153600000@till-7#1 --at 127.0.0.1:7070
   barista dismiss --prefix table- --at 127.0.0.1:7070`,
     );
-  onAction<DismissWords>(dismiss, 'nearest', run, (words, options) => {
-    const [key, stamp, more] = words;
-    const prefix = options['prefix'] as string | undefined;
-    if (prefix === undefined && key !== undefined && stamp !== undefined && more.length === 0)
-      return handledBy(async () => (await import('./conflict-run.js')).handleResolve, { kind: 'dismiss', key, stamp });
-    return handledBy(async () => (await import('./conflict-run.js')).handleDismissAll, {
-      kind: 'dismiss-all',
-      selection: selectionOf(words, prefix),
-    });
-  });
+  handle(dismiss, run, async () => (await handlers()).handleDismiss);
 
   const restore: Command = addWriteCommand(program, 'restore', 'nearest')
     .summary('restore a backup, or re-apply an overwritten write')
@@ -243,82 +235,16 @@ Examples:
     );
   // A shell pattern may expand to several backups.
   restore.on('option:data-dir', () => restore.allowExcessArguments());
-  restore.action(async () => {
-    const [word, stamp] = restore.processedArgs as [string, AcceptStamp | undefined];
-    const {
-      dataDir,
-      id,
-      storeOnly,
-      clone,
-      tablespace,
-      memory: memoryBytes,
-      timeout: timeoutMs,
-      ...reading
-    } = restore.opts<RestoreOptions>();
-    const { decrypt, signedBy, signedCa } = reading;
-    if (dataDir !== undefined && stamp === undefined) {
-      const task = {
-        paths: [word, ...restore.args.slice(1)] as const,
-        dataDir,
-        id: id ?? null,
-        isStoreOnly: storeOnly === true,
-        isClone: clone === true,
-        tablespaces: tablespace ?? [],
-        memoryBytes,
-        reading,
-      };
-      return run({
-        at: [],
-        timeoutMs,
-        tls: tlsOf(reading),
-        goal: null,
-        task: handledBy(async () => (await import('../admin/backup-run.js')).handleRestoreData, {
-          kind: 'restore-data',
-          ...task,
-        }),
-      });
+  restore.action(async (_word, stamp: AcceptStamp | undefined, flags: Partial<RestoreFlags>) => {
+    if (flags.dataDir !== undefined && stamp === undefined) {
+      const load = async () => (await import('../admin/backup-run.js')).handleRestoreData;
+      return run(localRequestOf(restore, load, [restore.args]));
     }
     const advice =
       'Usage: barista restore KEY TIME@ID#INCARNATION, or for a backup: barista restore FILE --data-dir DIR';
     if (stamp === undefined) throw new BaristaError('ERR_OPTION', 'restore requires TIME@ID#INCARNATION', { advice });
-    if (
-      [dataDir, id, storeOnly, clone, tablespace, memoryBytes, decrypt, signedBy, signedCa].some(
-        (one) => one !== undefined,
-      )
-    ) {
+    if (BACKUP_FLAGS.some((name) => flags[name] !== undefined))
       throw new BaristaError('ERR_OPTION', 'restore takes a write ID or --data-dir, but not both', { advice });
-    }
-    await runAt(restore, 'nearest', run, () =>
-      handledBy(async () => (await import('./conflict-run.js')).handleResolve, { kind: 'restore', key: word, stamp }),
-    );
+    await run(await requestOf(restore, async () => (await handlers()).handleRestore));
   });
-}
-
-type DismissWords = readonly [key: string | undefined, stamp: AcceptStamp | undefined, more: readonly string[]];
-
-/** The conflicts that the arguments of `dismiss` select. Throws ERR_OPTION if they are incomplete. */
-function selectionOf([key, first, more]: DismissWords, prefix: string | undefined): ConflictSelection {
-  const advice = 'Usage: barista dismiss KEY TIME@ID#INCARNATION, or: barista dismiss --prefix PREFIX';
-  const wrong = (message: string): BaristaError => new BaristaError('ERR_OPTION', message, { advice });
-  if (prefix !== undefined && key !== undefined) throw wrong('dismiss takes keys or --prefix, but not both');
-  if (prefix !== undefined) return { prefix };
-  if (key === undefined || first === undefined || more.length % 2 > 0)
-    throw wrong('dismiss requires a KEY and a TIME@ID#INCARNATION for each conflict');
-  const conflicts = [{ key, lost: { stamp: first } }];
-  for (let at = 0; at < more.length; at += 2) {
-    const stamp = readStamp(more[at + 1] ?? '');
-    if (stamp === null) throw wrong(`${JSON.stringify(more[at + 1])} is not a write ID`);
-    conflicts.push({ key: more[at] ?? '', lost: { stamp } });
-  }
-  return conflicts;
-}
-
-interface RestoreOptions extends TlsFlags, BundleReadFlags {
-  readonly dataDir?: string;
-  readonly id?: string;
-  readonly storeOnly?: boolean;
-  readonly clone?: boolean;
-  readonly tablespace?: readonly string[];
-  readonly memory?: number;
-  readonly timeout: number;
 }

@@ -7,33 +7,36 @@ import { readStamp } from '../../client/session/stamp.js';
 import type { AcceptStamp } from '../../kv/core/model/write.js';
 import { nameStamp, nameWrite } from '../../kv/core/model/write.js';
 import { showLines } from '../standard-streams.js';
-import type { ClientRequest } from './client-request.js';
+import type { ClientRequest, JsonFlags } from './client-request.js';
 import { formatConflict, formatConflictJson, formatPastBase, formatPastWrite } from './conflict-format.js';
 import { accepted, missingWritesError } from './connections.js';
 import { callMs, libraryClient } from './library-client.js';
 
-/** Yields the lines of a key's history, page by page. */
-export async function* historyLines(
-  request: ClientRequest,
-  { key, json }: HistoryTask,
-): AsyncGenerator<readonly string[], undefined> {
+/** Prints a key's history, page by page. */
+export async function handleHistory(request: ClientRequest, key: string, { json = false }: JsonFlags): Promise<number> {
   await using client = await libraryClient(request);
   const session = client.session({ codec: binary, timeoutMs: callMs(request) });
   for (let after: Stamp | null = null, isFirst = true; isFirst || after !== null; isFirst = false) {
     const page = await session.history(key, after === null ? {} : { after });
     if (page.kind === 'missing') throw missingWritesError(page);
     const base = page.base === null ? [] : [formatPastBase(key, page.base, json)];
-    yield [...base, ...page.writes.map((write) => formatPastWrite(key, write, json))];
+    await showLines([...base, ...page.writes.map((write) => formatPastWrite(key, write, json))]);
     after = page.cursor;
   }
-  return undefined;
+  return 0;
 }
 
-/** Yields a line for each conflict. */
-export async function* conflictLines(
+interface ConflictsFlags extends JsonFlags {
+  /** `start`, `now`, a write ID, or a cursor. */
+  readonly since: string;
+  readonly count?: true;
+}
+
+export async function handleConflicts(
   request: ClientRequest,
-  { prefix, since, json, isCount }: ConflictsTask,
-): AsyncGenerator<string, undefined> {
+  prefix: string,
+  { since, json, count: isCount }: ConflictsFlags,
+): Promise<number> {
   await using client = await libraryClient(request);
   const conflicts = client.conflicts({
     prefix,
@@ -43,20 +46,22 @@ export async function* conflictLines(
   });
   if (isCount) {
     const count = await conflicts.count();
-    yield json ? JSON.stringify({ count }) : String(count);
-    return undefined;
+    await showLines([json ? JSON.stringify({ count }) : String(count)]);
+    return 0;
   }
   for await (const conflict of conflicts) {
-    yield json ? formatConflictJson(conflict, conflicts.cursor) : formatConflict(conflict);
+    await showLines([json ? formatConflictJson(conflict, conflicts.cursor) : formatConflict(conflict)]);
   }
-  if (json) yield JSON.stringify({ cursor: conflicts.cursor });
-  return undefined;
+  if (json) await showLines([JSON.stringify({ cursor: conflicts.cursor })]);
+  return 0;
 }
 
 /** Restores a lost write, or dismisses its conflict. */
-export async function resolve(
+async function resolve(
   request: ClientRequest,
-  { kind, key, stamp }: ResolveTask,
+  kind: 'restore' | 'dismiss',
+  key: string,
+  stamp: AcceptStamp,
 ): Promise<{ readonly stamp: Stamp }> {
   await using client = await libraryClient(request);
   const session = resolvingSession(client, request);
@@ -82,16 +87,21 @@ function resolvingSession(client: Client, request: ClientRequest): Session<Uint8
   return client.session({ codec: binary, timeoutMs: callMs(request), onMissing: 'try-another', retryAt });
 }
 
-export async function handleHistory(request: ClientRequest, task: HistoryTask): Promise<number> {
-  for await (const lines of historyLines(request, task)) await showLines(lines);
-  return 0;
+export async function handleRestore(request: ClientRequest, key: string, stamp: AcceptStamp): Promise<number> {
+  return accepted(request, await resolve(request, 'restore', key, stamp));
 }
 
-export async function handleResolve(request: ClientRequest, task: ResolveTask): Promise<number> {
-  return accepted(request, await resolve(request, task));
-}
+export async function handleDismiss(
+  request: ClientRequest,
+  key: string | undefined,
+  stamp: AcceptStamp | undefined,
+  more: readonly string[],
+  { prefix }: { readonly prefix?: string },
+): Promise<number> {
+  if (prefix === undefined && key !== undefined && stamp !== undefined && more.length === 0)
+    return accepted(request, await resolve(request, 'dismiss', key, stamp));
 
-export async function handleDismissAll(request: ClientRequest, { selection }: DismissAllTask): Promise<number> {
+  const selection = selectionOf(key, stamp, more, prefix);
   await using client = await libraryClient(request);
   const { count, last } = await resolvingSession(client, request).dismiss(selection);
   if ('prefix' in selection) await showLines([String(count)]);
@@ -105,22 +115,24 @@ export async function handleDismissAll(request: ClientRequest, { selection }: Di
   throw new BaristaError('ERR_GONE', message, { advice: 'Check the keys and write IDs with "barista conflicts".' });
 }
 
-export async function handleConflicts(request: ClientRequest, task: ConflictsTask): Promise<number> {
-  for await (const line of conflictLines(request, task)) await showLines([line]);
-  return 0;
+/** The conflicts that the arguments of `dismiss` select. Throws ERR_OPTION if they are incomplete. */
+function selectionOf(
+  key: string | undefined,
+  first: AcceptStamp | undefined,
+  more: readonly string[],
+  prefix: string | undefined,
+): ConflictSelection {
+  const advice = 'Usage: barista dismiss KEY TIME@ID#INCARNATION, or: barista dismiss --prefix PREFIX';
+  const wrong = (message: string): BaristaError => new BaristaError('ERR_OPTION', message, { advice });
+  if (prefix !== undefined && key !== undefined) throw wrong('dismiss takes keys or --prefix, but not both');
+  if (prefix !== undefined) return { prefix };
+  if (key === undefined || first === undefined || more.length % 2 > 0)
+    throw wrong('dismiss requires a KEY and a TIME@ID#INCARNATION for each conflict');
+  const conflicts = [{ key, lost: { stamp: first } }];
+  for (let at = 0; at < more.length; at += 2) {
+    const stamp = readStamp(more[at + 1] ?? '');
+    if (stamp === null) throw wrong(`${JSON.stringify(more[at + 1])} is not a write ID`);
+    conflicts.push({ key: more[at] ?? '', lost: { stamp } });
+  }
+  return conflicts;
 }
-
-export type HistoryTask = { readonly kind: 'history'; readonly key: string; readonly json: boolean };
-
-export type ResolveTask = { readonly kind: 'restore' | 'dismiss'; readonly key: string; readonly stamp: AcceptStamp };
-
-export type DismissAllTask = { readonly kind: 'dismiss-all'; readonly selection: ConflictSelection };
-
-/** Conflicts. `since` is `start`, `now`, a stamp as text, or a cursor. */
-export type ConflictsTask = {
-  readonly kind: 'conflicts';
-  readonly prefix: string;
-  readonly since: string;
-  readonly json: boolean;
-  readonly isCount?: boolean;
-};

@@ -1,9 +1,7 @@
-import { type Command, InvalidArgumentError, Option } from 'commander';
-import { parseDuration } from '../../base/duration.js';
-import { BaristaError } from '../../base/errors.js';
+import { type Command, Option } from 'commander';
 import { age } from '../option-values.js';
-import { addCommand, onAction, type Run } from './client-command.js';
-import { type ClientTask, handledBy } from './client-request.js';
+import { addCommand, handle, type Run } from './client-command.js';
+import { pastTime } from './past-time.js';
 
 const TIME_HELP = `A TIME is a duration ago, such as 2h, or a date and time, such as
 2027-03-02T14:30. It is local time unless it ends with Z or an offset.`;
@@ -40,27 +38,6 @@ VALUE". The JSON then has "user", "madeAt", "acceptedAt" and "result", the value
 after the write. See docs/guide/history.md.
 `;
 
-/** Checks a time in the past. It stays text, because a duration counts from when the command runs. */
-function pastTime(text: string): string {
-  millisecondsAt(text);
-  return text;
-}
-
-/** Converts a time in the past to Unix milliseconds. */
-export function millisecondsAt(text: string): number {
-  const agoMs = parseDuration(text);
-  if (agoMs !== null) return Math.max(Date.now() - agoMs, 0);
-  try {
-    const hasOffset = /[T ].*(?:Z|[+-]\d\d(?::?\d\d)?)$/i.test(text);
-    const time = hasOffset
-      ? Temporal.Instant.from(text)
-      : Temporal.PlainDateTime.from(text).toZonedDateTime(Temporal.Now.timeZoneId());
-    return time.epochMilliseconds;
-  } catch {
-    throw new InvalidArgumentError('Expected a duration ago such as 2h, or a time such as 2027-03-02T14:30.');
-  }
-}
-
 export function asOfOption(): Option {
   const description = 'read the kept value of a past time, such as 2h (ago) or 2027-03-02T14:30';
   return new Option('--as-of <time>', description).argParser(pastTime);
@@ -73,16 +50,6 @@ export function addKeepOptions(history: Command): void {
     .option('--keep <duration>', 'with --prefix, keep it for this long; 0 stops that', (it) =>
       it === '0' ? 0 : age(it),
     );
-}
-
-/** The task of `history` with these options; null if it is to list the writes on a key. */
-export function keepTaskOf(key: string | undefined, options: Readonly<Record<string, unknown>>): ClientTask | null {
-  const { prefix, keep, json } = options as { prefix?: string; keep?: number; json?: true };
-  if ((key === undefined) === (prefix === undefined) || (key !== undefined && keep !== undefined))
-    throw new BaristaError('ERR_OPTION', 'history takes either a key, or --prefix and optionally --keep');
-  if (prefix === undefined) return null;
-  const task = { kind: 'keep-history', prefix, keepMs: keep, json: json === true } as const;
-  return handledBy(async () => (await import('./history-run.js')).handleKeep, task);
 }
 
 export function addUndoCommand(program: Command, run: Run): void {
@@ -98,18 +65,5 @@ export function addUndoCommand(program: Command, run: Run): void {
     .option('--json', 'print {"key": string, "outcome": string} for each key')
     .addHelpText('after', UNDO_HELP);
 
-  onAction(command, 'first', run, (_words, { prefix, since, until, user, dryRun, yes, json }) =>
-    handledBy(async () => (await import('./history-run.js')).handleUndo, {
-      kind: 'undo',
-      selection: {
-        prefix: prefix as string,
-        since: millisecondsAt(since as string),
-        ...(until !== undefined && { until: millisecondsAt(until as string) }),
-        ...(user !== undefined && { user: user as string }),
-      },
-      isDryRun: dryRun === true,
-      isConfirmed: yes === true,
-      json: json === true,
-    }),
-  );
+  handle(command, run, async () => (await import('./history-run.js')).handleUndo);
 }

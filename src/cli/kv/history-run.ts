@@ -4,22 +4,22 @@ import type { Client, KeptHistory, UndoneKey, UndoOptions } from '../../client/l
 import { confirm } from '../confirm.js';
 import { showLines } from '../standard-streams.js';
 import { TerminalLine } from '../terminal-line.js';
-import type { ClientRequest } from './client-request.js';
+import type { ClientRequest, JsonFlags } from './client-request.js';
 import { callMs, libraryClient } from './library-client.js';
+import { millisecondsAt } from './past-time.js';
 
-interface KeepTask {
-  readonly kind: 'keep-history';
+interface KeepFlags extends JsonFlags {
   readonly prefix: string;
-  readonly keepMs: number | undefined;
-  readonly json: boolean;
+  readonly keep?: number;
 }
 
-interface UndoTask {
-  readonly kind: 'undo';
-  readonly selection: Pick<UndoOptions, 'prefix' | 'since' | 'until' | 'user'>;
-  readonly isDryRun: boolean;
-  readonly isConfirmed: boolean;
-  readonly json: boolean;
+interface UndoFlags extends JsonFlags {
+  readonly prefix: string;
+  readonly since: string;
+  readonly until?: string;
+  readonly user?: string;
+  readonly dryRun?: true;
+  readonly yes?: true;
 }
 
 const UNITS = [
@@ -29,9 +29,13 @@ const UNITS = [
   ['s', 1_000],
 ] as const;
 
-export async function handleKeep(request: ClientRequest, { prefix, keepMs, json }: KeepTask): Promise<number> {
+export async function handleKeep(
+  request: ClientRequest,
+  _key: undefined,
+  { prefix, keep, json }: KeepFlags,
+): Promise<number> {
   await using client = await libraryClient(request);
-  const kept = await client.keepHistory(prefix, keepMs, { timeoutMs: callMs(request) });
+  const kept = await client.keepHistory(prefix, keep, { timeoutMs: callMs(request) });
   await showLines(kept.map((it) => (json ? JSON.stringify(it) : formatKept(it))));
   if (kept.length === 0) say(`No history is kept under ${quoted(prefix)}.`);
   return 0;
@@ -42,10 +46,16 @@ function formatKept({ prefix, keepMs, sinceMs }: KeptHistory): string {
   return `${printable(JSON.stringify(prefix))} is kept for ${keepMs / ms}${unit}, since ${formatUtc(Math.ceil(sinceMs / 1_000) * 1_000)}`;
 }
 
-export async function handleUndo(request: ClientRequest, task: UndoTask): Promise<number> {
-  const { isDryRun, isConfirmed, json } = task;
+export async function handleUndo(request: ClientRequest, flags: UndoFlags): Promise<number> {
+  const { prefix, since, until, user, dryRun: isDryRun = false, yes: isConfirmed, json } = flags;
+  let options: UndoOptions = {
+    prefix,
+    since: millisecondsAt(since),
+    ...(until !== undefined && { until: millisecondsAt(until) }),
+    ...(user !== undefined && { user }),
+    timeoutMs: callMs(request),
+  };
   await using client = await libraryClient(request);
-  let options: UndoOptions = { ...task.selection, timeoutMs: callMs(request) };
   if (!isDryRun && !isConfirmed) {
     // The writes that are made while the user reads the list are not in it.
     options = { until: Math.max(Date.now(), Number(options.since)), ...options };

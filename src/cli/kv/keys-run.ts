@@ -8,11 +8,12 @@ import { callMs, libraryClient } from './library-client.js';
 /** The number of lines that are printed together, since each write to standard output is a system call. */
 const LINES = 1_024;
 
-/** Yields the keys with this prefix, one per line. */
-export async function* keyLines(
+/** Prints the keys with this prefix, one per line. */
+export async function handleKeys(
   request: ClientRequest,
-  { prefix, json, partial }: KeysTask,
-): AsyncGenerator<readonly string[], undefined> {
+  prefix: string,
+  { json, partial }: { readonly json?: true; readonly partial?: true },
+): Promise<number> {
   await using client = await libraryClient(request);
   const session = client.session({ codec: binary, timeoutMs: callMs(request) });
   // Each page shows the newest state. A list of keys does not justify a snapshot at the replica.
@@ -20,21 +21,9 @@ export async function* keyLines(
   for await (const { key } of await beginScan(session, { prefix, snapshot: false, complete: !partial })) {
     lines.push(json ? JSON.stringify({ key }) : printable(key));
     if (lines.length < LINES) continue;
-    yield lines;
+    await showLines(lines);
     lines = [];
   }
-  yield lines;
-  return undefined;
-}
-
-export async function handleKeys(request: ClientRequest, task: KeysTask): Promise<number> {
-  for await (const lines of keyLines(request, task)) await showLines(lines);
+  await showLines(lines);
   return 0;
 }
-
-export type KeysTask = {
-  readonly kind: 'keys';
-  readonly prefix: string;
-  readonly json: boolean;
-  readonly partial?: boolean;
-};

@@ -1,10 +1,8 @@
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import { type EntryFormat, formatOfName } from '../../formats/entry.js';
-import { formatOption, formOf, formOptions, separatorOption } from '../form-options.js';
+import { formatOption, formOptions, separatorOption } from '../form-options.js';
 import { count } from '../option-values.js';
-import { addCommand, onAction, PRINTING_HELP, type Run } from './client-command.js';
-import { handledBy } from './client-request.js';
+import { addCommand, handle, PRINTING_HELP, type Run } from './client-command.js';
 
 const PARTIAL = ['--partial', 'accept a replica whose first sync is unfinished'] as const;
 
@@ -26,14 +24,7 @@ ${PRINTING_HELP}
 Example:
   barista keys table- --at 127.0.0.1:7070`,
     );
-  onAction(keys, 'nearest', run, ([prefix = ''], options) =>
-    handledBy(async () => (await import('./keys-run.js')).handleKeys, {
-      kind: 'keys',
-      prefix,
-      partial: options['partial'] === true,
-      json: options['json'] === true,
-    }),
-  );
+  handle(keys, run, async () => (await import('./keys-run.js')).handleKeys);
 
   const store = addCommand(program, 'store', 'one')
     .summary('print all keys and values')
@@ -54,13 +45,7 @@ Examples:
   barista store --at 127.0.0.1:7070 | grep ^table-
   barista store --json --at 127.0.0.1:7070 | jq -r .key`,
     );
-  onAction(store, 'one', run, (_words, options) =>
-    handledBy(async () => (await import('../admin/replica-run.js')).handleStore, {
-      kind: 'store',
-      partial: options['partial'] === true,
-      json: options['json'] === true,
-    }),
-  );
+  handle(store, run, async () => (await import('../admin/replica-run.js')).handleStore);
 }
 
 /** The default timeout. A value may be 1 MiB, and may wait for a disk. */
@@ -108,18 +93,7 @@ Examples:
   barista dump tables.csv --prefix table- --separator ';' --at 127.0.0.1:7070
   barista dump --at 127.0.0.1:7070 | gzip > shop.jsonl.gz`,
     );
-  onAction(dump, 'nearest', run, ([path], options) =>
-    handledBy(async () => (await import('./dump-run.js')).handleDump, {
-      kind: 'dump',
-      partial: options['partial'] === true,
-      path: fileOf(path),
-      prefix: String(options['prefix']),
-      after: (options['after'] as string | undefined) ?? null,
-      keyColumn: (options['key'] as string | undefined) ?? null,
-      format: (options['format'] as EntryFormat | undefined) ?? formatOfName(path ?? ''),
-      separator: (options['separator'] as string | undefined) ?? ',',
-    }),
-  );
+  handle(dump, run, async () => (await import('./dump-run.js')).handleDump, checkFileName);
 }
 
 function addLoad(program: Command, run: Run): void {
@@ -164,24 +138,12 @@ Examples:
   barista load orders.jsonl --key _id --at 127.0.0.1:7070
   zcat shop.jsonl.gz | barista load --at 127.0.0.1:7070`,
     );
-  onAction(load, 'nearest', run, ([path], options) =>
-    handledBy(async () => (await import('./load-run.js')).handleLoad, {
-      kind: 'load',
-      path: fileOf(path),
-      prefix: String(options['prefix']),
-      records: options['records'] === true,
-      ifAbsent: options['ifAbsent'] === true,
-      fromLine: (options['fromLine'] as number | undefined) ?? null,
-      ...formOf(options),
-    }),
-  );
+  handle(load, run, async () => (await import('./load-run.js')).handleLoad, checkFileName);
 }
 
-/** Returns the path of a file; null: standard input or output. */
-function fileOf(word: string | undefined): string | null {
+function checkFileName(word: string | undefined): void {
   if (word === '')
     throw new BaristaError('ERR_OPTION', 'the file name is empty', {
       advice: 'Specify a file name, or omit the argument.',
     });
-  return word === undefined || word === '-' ? null : word;
 }

@@ -1,17 +1,8 @@
 import { type Command, Option } from 'commander';
 import { OPERATION_FORMS } from '../../../master/parsing/operation-syntax.js';
 import { change, readsOption, ttl } from '../option-values.js';
-import {
-  addCommand,
-  addWriteCommand,
-  handle,
-  onAction,
-  PRINTING_HELP,
-  type Run,
-  SILENT_HELP,
-} from './client-command.js';
-import { handledBy } from './client-request.js';
-import { asOfOption, millisecondsAt } from './history-commands.js';
+import { addCommand, addWriteCommand, handle, PRINTING_HELP, type Run, SILENT_HELP } from './client-command.js';
+import { asOfOption } from './history-commands.js';
 
 const WRITES_HELP = `
 Prints nothing. If a replica does not respond, the command tries the next one,
@@ -190,14 +181,7 @@ Examples:
   barista get photo --raw --at 127.0.0.1:7070 > photo.jpg
   BARISTA_AT=127.0.0.1:7070,127.0.0.1:7071 barista get table-4`,
     );
-  onAction(get, 'first', run, ([key = ''], options) =>
-    handledBy(async () => (await import('./value-run.js')).handleGet, {
-      kind: 'get',
-      key,
-      asOfMs: options['asOf'] === undefined ? undefined : millisecondsAt(String(options['asOf'])),
-      form: options['json'] === true ? 'json' : options['raw'] === true ? 'raw' : 'text',
-    }),
-  );
+  handle(get, run, async () => (await handlers()).get);
 
   const remove = addWriteCommand(program, 'delete')
     .alias('del')
@@ -255,12 +239,5 @@ Examples:
   barista watch table- --at 127.0.0.1:7070
   barista watch --json --from start --at 127.0.0.1:7070 --at 127.0.0.1:7071`,
     );
-  onAction(watch, 'nearest', run, ([prefix = ''], options) =>
-    handledBy(async () => (await import('./watch-run.js')).handleWatch, {
-      kind: 'watch',
-      prefix,
-      from: String(options['from']),
-      json: options['json'] === true,
-    }),
-  );
+  handle(watch, run, async () => (await import('./watch-run.js')).handleWatch);
 }

@@ -19,9 +19,16 @@ import { printFailure, readStandardInput, show, showLines, showValue, valueFrom 
 import type { ClientRequest } from './client-request.js';
 import { accepted, missingWritesError } from './connections.js';
 import { OrderedRoute } from './ordered-route.js';
+import { millisecondsAt } from './past-time.js';
 
 /** The maximum input size of a batch. Quoted operations may be longer than their content. */
 const BATCH_INPUT_BYTES_MAX = 8 * BATCH_BYTES_MAX;
+
+interface GetFlags {
+  readonly raw?: true;
+  readonly json?: true;
+  readonly asOf?: string;
+}
 
 interface WriteFlags {
   readonly ifAbsent?: true;
@@ -110,10 +117,10 @@ async function* standardInput(bytesMax: number): AsyncGenerator<Uint8Array> {
   yield await readStandardInput(bytesMax, 'Split it into several batches.');
 }
 
-async function withSession(
+async function withSession<T>(
   request: ClientRequest,
-  work: (session: Session<Uint8Array>, route: OrderedRoute) => Promise<number>,
-): Promise<number> {
+  work: (session: Session<Uint8Array>, route: OrderedRoute) => Promise<T>,
+): Promise<T> {
   using route = new OrderedRoute(request);
   await route.preferSynced();
   const { retryAt = 'any-replica' } = request;
@@ -142,10 +149,11 @@ async function finish(
   return accepted(request, written);
 }
 
-async function get(session: Session<Uint8Array>, { key, form, asOfMs }: GetTask): Promise<number> {
-  const reply = await session.get(key, asOfMs === undefined ? {} : { asOf: asOfMs });
+export async function get(request: ClientRequest, key: string, { raw, json, asOf }: GetFlags): Promise<number> {
+  const options = asOf === undefined ? {} : { asOf: millisecondsAt(asOf) };
+  const reply = await withSession(request, (session) => session.get(key, options));
   if (reply.kind === 'missing') throw missingWritesError(reply);
-  if (reply.kind === 'absent' && asOfMs !== undefined) {
+  if (reply.kind === 'absent' && asOf !== undefined) {
     const message = `key ${quoted(key)} was absent at that time`;
     printFailure({ code: 'ERR_KEY', message, advice: '`barista history` lists its writes.' });
     return 1;
@@ -156,19 +164,8 @@ async function get(session: Session<Uint8Array>, { key, form, asOfMs }: GetTask)
     return 1;
   }
   const { value, expires: endsAt } = reply;
-  if (form === 'json') await showLines([JSON.stringify(entryFields(key, value, endsAt))]);
-  else if (form === 'raw') await show(value);
+  if (json) await showLines([JSON.stringify(entryFields(key, value, endsAt))]);
+  else if (raw) await show(value);
   else await showValue(value);
   return 0;
 }
-
-export async function handleGet(request: ClientRequest, task: GetTask): Promise<number> {
-  return withSession(request, (session) => get(session, task));
-}
-
-export type GetTask = {
-  readonly kind: 'get';
-  readonly asOfMs: number | undefined;
-  readonly key: string;
-  readonly form: 'text' | 'raw' | 'json';
-};

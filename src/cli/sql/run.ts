@@ -1,4 +1,4 @@
-import { createReadStream, fstatSync, statSync } from 'node:fs';
+import { createReadStream, existsSync, fstatSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
@@ -18,12 +18,24 @@ import { SqlShell } from './shell.js';
 /** The chunk size for reading files, in bytes. */
 const CHUNK_BYTES = 1024 * 1024;
 
+/** Matches the start of a statement or dot command. sqlite3 takes SQL in the position where this shell takes a file. */
+const TEXT =
+  /^\s*(?:\.[a-z]|\/\*|(?:alter|analyze|begin|create|delete|drop|explain|insert|pragma|reindex|replace|select|update|vacuum|values|with)\b)/i;
+export interface SqlFlags {
+  readonly command?: readonly string[];
+  readonly mode: Mode;
+}
+
 /** Executes statements from the command line, a file or standard input. In a terminal it prompts for them. */
-export async function runSql(
+export async function handleSql(
   request: ClientRequest,
-  { database: name, path, statements, mode }: SqlTask,
-  print: (text: string) => Promise<void>,
-): Promise<void> {
+  name: string,
+  word: string | undefined,
+  { command, mode }: SqlFlags,
+): Promise<number> {
+  const isText = word !== undefined && TEXT.test(word) && !existsSync(word);
+  const path = isText ? null : (word ?? null);
+  const statements = isText ? [word] : (command ?? null);
   const { stdin, stdout } = process;
   const progress = new TerminalLine(process.stderr);
   const isPrompt = statements === null && path === null && stdin.isTTY;
@@ -42,7 +54,7 @@ export async function runSql(
     screen: { width: stdout.isTTY ? stdout.columns : null },
     print: (text) => {
       progress.clear();
-      return print(text);
+      return show(text);
     },
     note: (text) => {
       progress.clear();
@@ -71,6 +83,7 @@ export async function runSql(
   } finally {
     await shell.end().catch(() => undefined);
   }
+  return 0;
 }
 
 async function* textChunks(text: string): AsyncGenerator<Uint8Array> {
@@ -90,20 +103,4 @@ function sourceAt(path: string): Omit<Source, 'progress'> {
   } catch (thrown) {
     throw fileError('ERR_OPTION', thrown, 'read', path);
   }
-}
-
-export async function handleSql(request: ClientRequest, task: SqlTask): Promise<number> {
-  await runSql(request, task, show);
-  return 0;
-}
-
-/** The arguments of `barista sql`. */
-export interface SqlTask {
-  readonly kind: 'sql';
-  readonly database: string;
-  /** The script file, or `-` for standard input; null if none was given. */
-  readonly path: string | null;
-  /** The SQL given on the command line; null if it comes from elsewhere. */
-  readonly statements: readonly string[] | null;
-  readonly mode: Mode;
 }

@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
-import { handledBy } from '../kv/client-request.js';
+import { addCommand, handle, PRINTING_HELP, type Run } from '../kv/client-command.js';
 import { oneOf, RepeatedOption } from '../option-values.js';
 import { MODES, type Mode, NAMES_OF_SQLITE } from './modes.js';
+import type { SqlFlags } from './run.js';
 
 /** The default database. ReSqlite clients use it too. */
 const DATABASE = 'main';
@@ -12,9 +12,6 @@ const DATABASE = 'main';
 const modeOf = oneOf(MODES);
 const MODE = Object.assign((text: string): Mode => NAMES_OF_SQLITE.get(text) ?? modeOf(text), { choices: MODES });
 
-/** Matches the start of a statement or dot command. sqlite3 takes SQL in the position where this shell takes a file. */
-const TEXT =
-  /^\s*(?:\.[a-z]|\/\*|(?:alter|analyze|begin|create|delete|drop|explain|insert|pragma|reindex|replace|select|update|vacuum|values|with)\b)/i;
 /** The remainders of sqlite3's options -csv, -cmd and -column, which would be parsed as the value of -c. */
 const NOT_TEXTS = ['sv', 'md', 'olumn'];
 
@@ -62,45 +59,29 @@ export function addSqlCommand(program: Command, run: Run): void {
     .addOption(new Option('--json', 'the same as --mode json').implies({ mode: 'json' }))
     .addOption(new Option('--csv', 'the same as --mode csv').implies({ mode: 'csv' }))
     .addHelpText('after', HELP);
-  onAction<readonly [string, string?]>(sql, 'first', run, ([database, path], options) => {
-    const statements = (options['command'] as readonly string[] | undefined) ?? null;
-    const [misparsed] = statements?.filter((text) => NOT_TEXTS.includes(text)) ?? [];
-    if (misparsed !== undefined) {
-      const advice = 'Set the output mode with --mode, and pass statements with -c.';
-      throw new BaristaError('ERR_OPTION', `sql has no option -c${misparsed}`, { advice });
-    }
-    if (statements !== null && path !== undefined) {
-      const advice = `Remove one of them, or put .read ${path} on the first line of --command.`;
-      throw new BaristaError('ERR_OPTION', 'sql takes FILE or --command, but not both', { advice });
-    }
-    if (path !== undefined && /\.[ct]sv$/i.test(path)) {
-      const advice = `To import its rows into a table: barista sql ${database} -c ".import ${path} TABLE"`;
-      throw new BaristaError('ERR_OPTION', `${path} contains rows, not SQL statements`, { advice });
-    }
-    if (/\s/.test(database)) {
-      const advice = 'Pass statements with -c: barista sql -c TEXT';
-      throw new BaristaError('ERR_OPTION', `${JSON.stringify(database)} is not a valid database name`, { advice });
-    }
-    if (/[./\\]/.test(database) && existsSync(database)) {
-      const advice = `Specify the database first: barista sql DATABASE ${database}`;
-      throw new BaristaError('ERR_OPTION', `${database} is a file, not a database of the group`, { advice });
-    }
-    const mode = options['mode'] as Mode;
-    if (path !== undefined && TEXT.test(path) && !existsSync(path)) {
-      return handledBy(async () => (await import('./run.js')).handleSql, {
-        kind: 'sql',
-        database,
-        path: null,
-        statements: [path],
-        mode,
-      });
-    }
-    return handledBy(async () => (await import('./run.js')).handleSql, {
-      kind: 'sql',
-      database,
-      path: path ?? null,
-      statements,
-      mode,
-    });
-  });
+  handle(sql, run, async () => (await import('./run.js')).handleSql, checkWords);
+}
+
+function checkWords(database: string, path: string | undefined, { command: statements }: SqlFlags): void {
+  const [misparsed] = statements?.filter((text) => NOT_TEXTS.includes(text)) ?? [];
+  if (misparsed !== undefined) {
+    const advice = 'Set the output mode with --mode, and pass statements with -c.';
+    throw new BaristaError('ERR_OPTION', `sql has no option -c${misparsed}`, { advice });
+  }
+  if (statements !== undefined && path !== undefined) {
+    const advice = `Remove one of them, or put .read ${path} on the first line of --command.`;
+    throw new BaristaError('ERR_OPTION', 'sql takes FILE or --command, but not both', { advice });
+  }
+  if (path !== undefined && /\.[ct]sv$/i.test(path)) {
+    const advice = `To import its rows into a table: barista sql ${database} -c ".import ${path} TABLE"`;
+    throw new BaristaError('ERR_OPTION', `${path} contains rows, not SQL statements`, { advice });
+  }
+  if (/\s/.test(database)) {
+    const advice = 'Pass statements with -c: barista sql -c TEXT';
+    throw new BaristaError('ERR_OPTION', `${JSON.stringify(database)} is not a valid database name`, { advice });
+  }
+  if (/[./\\]/.test(database) && existsSync(database)) {
+    const advice = `Specify the database first: barista sql DATABASE ${database}`;
+    throw new BaristaError('ERR_OPTION', `${database} is a file, not a database of the group`, { advice });
+  }
 }

@@ -1,5 +1,6 @@
 import { useMemo, useSyncExternalStore } from 'react';
 import { passiveBlob, passiveType } from '../attachments/passive-type.js';
+import { toBase64 } from '../base/base64.js';
 import type { BaristaError } from '../base/errors.js';
 import { backoffMs } from '../base/retry/backoff.js';
 import type { KeyOptions, Live } from '../client/query/api.js';
@@ -65,7 +66,5 @@ function isReactNative(): boolean {
 }
 
 function dataUrlOf(bytes: Uint8Array, type: string): string {
-  let text = '';
-  for (let at = 0; at < bytes.length; at += 8_192) text += String.fromCharCode(...bytes.subarray(at, at + 8_192));
-  return `data:${passiveType(type).replace(' ', '')};base64,${btoa(text)}`;
+  return `data:${passiveType(type).replace(' ', '')};base64,${toBase64(bytes)}`;
 }

@@ -1,9 +1,10 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { fromBase64 } from '../../base/base64.js';
 import type { Copy, HistoryRow, ReplicaView, Stored } from '../calls.js';
 import { Badge, Button, Empty, Loaded, Problem, Refusal, ReplicaField, Table } from './controls.jsx';
 import { Dialog } from './dialog.jsx';
-import { download, fromBase64 } from './files.js';
+import { download } from './files.js';
 import { expiry, moment, some, spelled, visible } from './format.js';
 import { CounterOperations, SetOperations } from './operations.jsx';
 import { Pager, pagingOf } from './paging.jsx';

@@ -1,12 +1,12 @@
 import type { VNode } from 'preact';
 import { useMemo, useRef, useState } from 'preact/hooks';
+import { toBase64 } from '../../base/base64.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { Stored } from '../calls.js';
 import { CodeField } from './code-field.jsx';
 import { Button, Problem, Refusal } from './controls.jsx';
 import { Dialog } from './dialog.jsx';
 import { check, type Draft, draftOf, hasJson, KINDS, questionOf } from './draft.js';
-import { toBase64 } from './files.js';
 import { spelled, visible } from './format.js';
 import { indented } from './json-layout.js';
 import { call, usePolled } from './server.js';

@@ -1,8 +1,9 @@
+import { toBase64 } from '../../base/base64.js';
 import { bytesOf, textOf } from '../../base/byte-codec.js';
 import { continuedHistory } from '../../base/byte-history.js';
 import { BaristaError } from '../../base/errors.js';
 import { MESSAGE_BYTES_MAX } from './limits.js';
-import { fromData, toBase64 } from './values.js';
+import { fromData } from './values.js';
 
 /** The word with which a device asks for packed messages: in the query of a WebSocket, and in the header of a poll. */
 export const PACKED = 'packed';

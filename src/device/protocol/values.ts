@@ -1,3 +1,4 @@
+import { fromBase64, toBase64 } from '../../base/base64.js';
 import { bytesOf, textOf, utf8Length } from '../../base/byte-codec.js';
 import { hasControlCharacter } from '../../base/checks.js';
 import { BaristaError, type ErrorCode } from '../../base/errors.js';
@@ -7,34 +8,18 @@ import type { KvOperation } from '../../kv/machine/kv-operation.js';
 import { USER_BYTES_MAX } from './limits.js';
 import type { Data, Entry, WireError, WireOperation } from './messages.js';
 
-declare function btoa(text: string): string;
-declare function atob(text: string): string;
-
 /** JSON takes six characters for each of these. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern finds them
 const CONTROL = /[\0-\x08\x0b\x0c\x0e-\x1f]/;
-const CHUNK_BYTES = 8_192;
 
 export function toData(bytes: Uint8Array): Data {
   const text = textOf(bytes);
   return text !== null && !CONTROL.test(text) ? text : [toBase64(bytes)];
 }
 
-export function toBase64(bytes: Uint8Array): string {
-  let binary = '';
-  for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {
-    binary += String.fromCharCode(...bytes.subarray(at, at + CHUNK_BYTES));
-  }
-  return btoa(binary);
-}
-
 /** Throws if the data is not valid Base64. */
 export function fromData(data: Data): Uint8Array {
-  if (typeof data === 'string') return bytesOf(data);
-  const binary = atob(data[0]);
-  const bytes = new Uint8Array(binary.length);
-  for (let at = 0; at < binary.length; at++) bytes[at] = binary.charCodeAt(at);
-  return bytes;
+  return typeof data === 'string' ? bytesOf(data) : fromBase64(data[0]);
 }
 
 export function lengthOf(data: Data | undefined): number {

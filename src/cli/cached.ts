@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-import { lstatSync, mkdirSync, statSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { enableCompileCache, flushCompileCache } from 'node:module';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join } from 'node:path';
@@ -14,7 +14,7 @@ const NODE_MIN = 26;
 
 const isCaching = attempt(() => {
   const directory = privateDirectory();
-  if (directory !== undefined) enableCompileCache(directory);
+  if (directory !== undefined) enableCompileCache(monthIn(directory));
   return directory !== undefined;
 });
 
@@ -43,6 +43,19 @@ function privateDirectory(): string | undefined {
   const directory = join(isAbsolute(chosen) ? chosen : join(homedir(), '.cache'), 'barista', 'code');
   if (!isAbsolute(directory) || !makeOwnDirectory(directory)) return undefined;
   return (lstatSync(directory).mode & 0o077) === 0 ? directory : undefined;
+}
+
+/**
+ * Returns the cache of this month, and deletes the others when it is new. Node.js removes nothing, and adds files for
+ * each of its versions and each path of an installation.
+ */
+function monthIn(directory: string): string {
+  const month = new Date().toISOString().slice(0, 7);
+  if (!existsSync(join(directory, month))) {
+    for (const name of readdirSync(directory))
+      if (name !== month) attempt(() => rmSync(join(directory, name), { recursive: true }));
+  }
+  return join(directory, month);
 }
 
 /** Creates nothing in another user's directory: under `sudo`, the home directory may be the caller's. */

@@ -31,7 +31,7 @@ function installation() {
     const { stdout, stderr } = await execa(process.execPath, ['-e', program], options);
     return `${stdout} ${/p-code\.cjs was accepted/.test(stderr) ? 'cached' : 'compiled'}`;
   };
-  return { folder, code, directory, run, files: () => globSync(join(directory, '*/*')) };
+  return { folder, code, directory, run, files: () => globSync(join(directory, '*/*/*')) };
 }
 
 test('a Node.js that is too old to parse the program is named, and a damaged program is not blamed on Node.js', async () => {
@@ -50,6 +50,13 @@ test('a cache of other code of the same length is replaced', async () => {
   expect([await run(), await run()]).toEqual(['tea compiled', 'tea cached']);
   writeFileSync(code, codeOf('rum'));
   expect([await run(), files().length]).toEqual(['rum compiled', 1]);
+});
+
+test('the caches of earlier months are deleted', async () => {
+  const { run, files } = installation();
+  const on = (date) => run({ before: `Date.prototype.toISOString = () => '${date}'` });
+  const words = [await on('2027-01-02'), await on('2027-01-31'), await on('2027-02-01')];
+  expect([words, files().length]).toEqual([['tea compiled', 'tea cached', 'tea compiled'], 1]);
 });
 
 test.for([

@@ -966,6 +966,7 @@ describe('the arguments', () => {
     ['get k l --at h:1', "barista get 'k l'"],
     ['put k --at h:1', 'put requires VALUE'],
     ['put k v --replicated 0 --at h:1', 'Expected an integer from 1'],
+    ['put k -V --at h:1', 'put has no option "-V"'],
     ['get k --stable --at h:1', 'get has no option "--stable"'],
     ['increment k 1.5 --at h:1', 'Expected an integer of at most 15 digits'],
     ['get k --at h:1 --timeout 2', 'A duration needs a unit'],

@@ -147,3 +147,18 @@ test('the page takes less than 150 kB gzipped', () => {
   );
   expect(sizes.reduce((a, b) => a + b)).toBeLessThan(150_000);
 });
+
+test('only the latest 64 browsers stay signed in', async () => {
+  const { url, next } = await oneReplica();
+  const tokens = [];
+  for (let link = url; tokens.length < 65; link = (await next()).console)
+    tokens.push((await post(link, '/sign-in', { secret: new URL(link).hash.slice(1) })).body);
+  const statusOf = async (token) => (await post(url, '/call/cluster', {}, { authorization: `Bearer ${token}` })).status;
+  expect([await statusOf(tokens[0]), await statusOf(tokens[1])]).toEqual([401, 200]);
+});
+
+test('a request to sign in has at most 1,024 bytes', async () => {
+  const { url } = await oneReplica();
+  const { body } = await post(url, '/sign-in', { secret: 'f'.repeat(1_024) });
+  expect(body.message).toContain('larger than 1024 bytes');
+});

@@ -44,3 +44,17 @@ test('a device that names a loss on a reserved key does not learn its outcome', 
   await world.pass(1_000);
   expect(heard.flatMap(({ end }) => end?.retracted ?? [])).toEqual(['1@b#1 menu/tea']);
 });
+
+test('a device that was offline is not told that a reserved key was deleted', async () => {
+  const { world, a, b, pad, heard } = await site();
+  for (const key of [RECORD, 'menu/tea']) a.put(key, '2');
+  await pad.sync();
+  await pad.offline();
+  for (const key of [RECORD, 'menu/tea']) a.put(key, null);
+  await world.compact([a, b]);
+  // After a restart, the server knows no recent changes, and walks the keys.
+  world.server('a', a.storage);
+  await pad.sync();
+  expect(await pad.values()).toEqual({});
+  expect(heard.join()).not.toContain('secret');
+});

@@ -1,5 +1,7 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { MessageSplitter } from '../../../src/gateways/barista-sql/message-splitter.js';
+import { BaristaSql } from '../../../src/gateways/barista-sql/service.js';
+import { Session } from '../../../src/gateways/barista-sql/session.js';
 import { MISSING } from '../../group/postgres/installed.js';
 import { onlyLong } from '../../support/length.js';
 import { startPostgres } from './postgres.js';
@@ -201,4 +203,13 @@ describe.runIf(MISSING === null)("Barista SQL's protocol", () => {
       client.close();
     });
   });
+});
+
+test('a session that is opened again logs in with the password of that call', async () => {
+  const open = vi.spyOn(Session.prototype, 'open').mockResolvedValue();
+  onTestFinished(() => open.mockRestore());
+  const service = new BaristaSql({ reachedAt: async () => 'here' });
+  for (const password of ['right', 'a guess'])
+    await service.answer({ name: 'open_connection', params: { client_id: 'c', user: 'ann', password } }, true);
+  expect(open.mock.contexts.map(({ login }) => login.password)).toEqual(['right', 'a guess']);
 });

@@ -3,6 +3,7 @@ import { createConnection } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { BaristaError } from '../../../src/base/errors.js';
 import { SILENT_LOG } from '../../../src/base/log.js';
+import { Commands } from '../../../src/gateways/resqlite/commands.js';
 import { listenToResqlite } from '../../../src/gateways/resqlite/listener.js';
 import { slowLink } from '../../rpc/slow-link.js';
 import { inOnePiece, PlainDatabase } from '../../support/plain-database.js';
@@ -192,4 +193,11 @@ test('rows are printed as they arrive, and an answer that is too large is refuse
     expect([read, isEnded]).toEqual([63, true]);
   }
   other.close();
+});
+
+test('a query fails while the answers of others take 256 MiB', async () => {
+  const answerWith = async (bytes) =>
+    `${Buffer.from(await new Commands(new PlainDatabase(), { bytes }).answer(field(2, 'select 7')))}`;
+  expect(await answerWith(255 * 2 ** 20)).toContain('7');
+  expect(await answerWith(256 * 2 ** 20)).toContain('other large queries');
 });

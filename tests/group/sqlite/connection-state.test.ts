@@ -232,6 +232,22 @@ test('a session keeps its state to itself, and executes a repeated call once', (
   expect(run('select last_insert_rowid()', [], session('cem', 1, false, 41n)).rows).toEqual([[41]]);
 });
 
+test('a row of more than about 15 MiB is refused, even in a result that comes in pieces', () => {
+  const failureWith = (bytes) => {
+    const reports = [];
+    const order = orderOf('select zeroblob(?)', [bytes], { pieces: join(folder, `pieces-${bytes}`) });
+    reader.executeInChunks(order, (report) => reports.push(report));
+    return decoded(reports.at(-1).done[0]).failure;
+  };
+  expect([failureWith(1_000_000), failureWith(17_000_000)]).toEqual([null, expect.anything()]);
+});
+
+test('the oldest session loses its state when too many others have some', () => {
+  for (let i = 0; i <= SESSIONS_MAX; i++) exec('create temp table t(v)', session(`user ${i}`, 1));
+  expect(run('insert into t values (1)', [], session('user 1', 2, true)).changes).toBe(1);
+  expect(exec('drop table t', session('user 0', 2, true)).session).toBeNull();
+});
+
 test('sessions without state make room first, and a call whose state is gone executes nothing', () => {
   exec('create temp table t(v)', session('ana', 1));
   for (let i = 0; i < SESSIONS_MAX; i++) run('select 1', [], session(`plain ${i}`, 1));

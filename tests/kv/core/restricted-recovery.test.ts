@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { NO_WRITES } from '../../../src/kv/core/keys/summary.js';
 import { VersionVector } from '../../../src/kv/core/model/version-vector.js';
 import { recordKey, Shop, SIGNED } from './shop.js';
@@ -264,4 +264,12 @@ describe('a replica behind a restricted one', () => {
     shop.settle();
     expect([kiosk.get('price'), kiosk.blockedWith(till).cutOff]).toEqual(['3', []]);
   });
+});
+
+test('a revoked replica is served no writes', () => {
+  const { depot, till } = opened();
+  depot.write({ 'menu/tea': put('2') });
+  vi.spyOn(depot.replica.restrictions, 'of').mockReturnValue({ isRevoked: true });
+  till.pull(depot);
+  expect([till.errors.get('depot'), till.get('menu/tea')]).toEqual(['ERR_DENIED', null]);
 });

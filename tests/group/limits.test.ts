@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { constants } from 'node:sqlite';
 import { PassThrough } from 'node:stream';
 import { connect } from 'node:tls';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { TTL_MS_MAX } from '../../src/base/limits.js';
 import { SILENT_LOG } from '../../src/base/log.js';
 import { admit } from '../../src/group/host/admission.js';
@@ -13,6 +13,8 @@ import { BackupSource } from '../../src/group/host/backup-source.js';
 import { GROUP_LIMITS } from '../../src/group/host/limits.js';
 import { readNodes } from '../../src/group/host/node-reads.js';
 import { readMessage } from '../../src/group/postgres/proxy/first-message.js';
+import { requestAsMember } from '../../src/group/postgres/proxy/member-handshake.js';
+import { PostgresProxy } from '../../src/group/postgres/proxy/proxy.js';
 import { MISSING_CERTIFICATE, TlsAcceptor } from '../../src/group/postgres/proxy/tls-acceptor.js';
 import { DatabaseReaders } from '../../src/group/sqlite/database-readers.js';
 import { LargeResults } from '../../src/group/sqlite/large-results.js';
@@ -128,6 +130,27 @@ describe("PostgreSQL's proxy", () => {
     const acceptor = new TlsAcceptor(access, undefined, SILENT_LOG);
     expect(acceptor.refusalOf({ kind: 'user', name: 'ann' }, 'ann')).toBeNull();
     expect(acceptor.refusalOf({ kind: 'nobody' }, 'ann')).toBe(MISSING_CERTIFICATE);
+  });
+
+  test('cuts off a member when it is revoked, and does not admit it again', async () => {
+    // No timeout or periodic check may close the connection.
+    vi.useFakeTimers({ toFake: ['setTimeout', 'setInterval'] });
+    onTestFinished(() => vi.useRealTimers());
+    let [isRevoked, onChange] = [false, null];
+    const changing = { ...access, isRevoked: () => isRevoked, onDenied() {}, onChange: (it) => (onChange = it) };
+    const backend = { epoch: 3, isPrimary: true, secret: 'one', numberOf: () => 2, peers: { isMember: () => true } };
+    const proxy = new PostgresProxy(backend, { access: changing }, SILENT_LOG);
+    onTestFinished(() => proxy.close());
+    const address = await proxy.listen({ host: '127.0.0.1', port: 0 });
+    const options = { ...address, ...shop.tls('replica', 'till'), checkServerIdentity: () => undefined };
+    const joining = (socket) => requestAsMember(socket, { wants: 'session', epoch: 3, member: 2 }, 'one');
+
+    const [first, second] = [1, 2].map(() => connect(options).on('error', () => {}));
+    expect(await joining(first)).toBe(true);
+    isRevoked = true;
+    onChange();
+    await new Promise((resolve) => first.resume().on('close', resolve));
+    expect(await joining(second)).toBe(false);
   });
 
   test('refuses the certificate of another CA', async () => {

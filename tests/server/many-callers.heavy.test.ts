@@ -6,7 +6,12 @@ import { promised } from '../../src/base/outcome.js';
 import { BaristaSql } from '../../src/gateways/barista-sql/service.js';
 import { Session } from '../../src/gateways/barista-sql/session.js';
 import { PostgresProxy } from '../../src/group/postgres/proxy/proxy.js';
+import { Turns } from '../../src/net/turns.js';
+import { METHODS } from '../../src/rpc/services.js';
 import { World } from '../device/world.js';
+import { memoryService } from '../rpc/memory-service.js';
+import { startServer } from '../rpc/replica.js';
+import { callFrame } from '../rpc/wire.js';
 import { call, webReplica } from './web/site.js';
 
 /* Limits in the thousands. Streams stand in for sockets, of which a process may not have so many. */
@@ -21,7 +26,12 @@ function connecting() {
   });
   return (count) => {
     while (sockets.length < count) {
-      const socket = Object.assign(new PassThrough(), { remotePort: sockets.length, setNoDelay() {}, setTimeout() {} });
+      const socket = Object.assign(new PassThrough(), {
+        remotePort: sockets.length,
+        setNoDelay() {},
+        setTimeout() {},
+        setKeepAlive() {},
+      });
       sockets.push(socket);
       listen.mock.contexts.at(-1).emit('connection', socket);
     }
@@ -47,6 +57,25 @@ test('a web connection that becomes idle closes the oldest of 4,096 others', asy
   const hub = await webReplica({ authorize });
   await call(hub.web, '/keys', { headers: { connection: 'keep-alive' } });
   await expect.poll(() => idle.slice(0, 2).map(({ destroyed }) => destroyed)).toEqual([true, false]);
+});
+
+test('a connection that waits for its turn is read no further than 256 KiB', async () => {
+  const connect = connecting();
+  const spies = [
+    vi.spyOn(Turns.prototype, 'mayContinue').mockReturnValue(false),
+    vi.spyOn(Turns.prototype, 'wait').mockReturnValue(),
+  ];
+  onTestFinished(() => {
+    for (const spy of spies) spy.mockRestore();
+  });
+  await startServer({ service: memoryService() });
+  const [socket] = connect(1);
+  socket.write = () => true;
+  const calls = Buffer.concat(Array(3_000).fill(callFrame(METHODS.get, { key: 'k', needs: null })));
+  let sent = 0;
+  for (; sent < 2 ** 21 && !socket.isPaused(); sent += calls.length) socket.emit('data', calls);
+  expect(sent).toBeGreaterThan(256 * 1_024);
+  expect(sent).toBeLessThan(256 * 1_024 + 3 * calls.length);
 });
 
 test('the gateway of Barista SQL keeps the passwords of at most 10,000 sessions', async () => {

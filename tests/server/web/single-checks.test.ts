@@ -11,6 +11,7 @@ import { tokenVerifier } from '../../../src/server/web/jwt.js';
 import { fetchKeySet } from '../../../src/server/web/key-sets.js';
 import { keysRoute } from '../../../src/server/web/keys.js';
 import { RecentGrants } from '../../../src/server/web/recent-grants.js';
+import { expandTemplates, parseTemplate } from '../../../src/server/web/templates.js';
 import { validatorOf } from '../../../src/server/web/validation.js';
 import { codeOf } from '../access/shop.js';
 import { call, httpServer, webReplica } from './site.js';
@@ -234,6 +235,13 @@ describe('connections of devices', () => {
     const isOpenWith = (bytes) => connection.holds(0, bytes) ?? transport.isOpen;
     expect([32 * MIB, 32 * MIB + 1].map(isOpenWith)).toEqual([true, false]);
   });
+});
+
+test('a token grants at most 1,024 prefixes', () => {
+  const granting = (length) => () =>
+    expandTemplates([parseTemplate('team/{teams}/')], { teams: Array(length).fill('a') });
+  expect(granting(1_024)).not.toThrow();
+  expect(granting(1_025)).toThrow('more than 1024 prefixes');
 });
 
 describe('the keys for tokens', () => {

@@ -43,6 +43,9 @@ test('a refused body is discarded only for a limited time', async () => {
 
 test('too many refused bodies close the oldest connection', async () => {
   const replica = await webReplica({ jwt: JWT });
+  // The time limit would close it too.
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => vi.useRealTimers());
   const sockets = [];
   for (let n = 0; n <= DISCARDS_MAX; n++) sockets.push(await refusedUpload(replica, 1));
   await sockets[0].whenClosed;

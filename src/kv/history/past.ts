@@ -1,4 +1,6 @@
+import { isDeviceClient } from '../../base/device-id.js';
 import { BaristaError } from '../../base/errors.js';
+import { UNDO_CLIENTS } from '../../base/history-keys.js';
 import { quoted } from '../../base/printable.js';
 import type { Fate, HistoryReply, HistoryRequest, PastWrite, Stage, WriteName } from '../core/messages/history.js';
 import type { ReadReply } from '../core/messages/messages.js';
@@ -12,7 +14,7 @@ type Page = Pick<Extract<HistoryReply<KvOperation>, { kind: 'history' }>, 'base'
 
 /** The value that results from the writes that replicas had accepted by a Unix time. Throws if that is unknown. */
 export function readAsOf(stored: StoredHistory, key: string, asOfMs: number): ReadReply<Uint8Array> {
-  const steps = stepsOf(stored, key, stored.revisionsOf(key).revisions);
+  const steps = stepsOf(stored, key, stored.revisionsOf(key, sufficesAsOf(stored, asOfMs)).revisions);
   const end = steps.findLastIndex(({ atMs }) => atMs <= asOfMs) + 1;
   const last = steps[end - 1];
   if (last?.isCertain !== true) {
@@ -22,6 +24,24 @@ export function readAsOf(stored: StoredHistory, key: string, asOfMs: number): Re
   }
   const value = valueIn(stateAt(foldSteps(stored, steps.slice(0, end)), key, stored.dateAt(asOfMs)));
   return value === undefined ? { kind: 'absent' } : { kind: 'found', value, stamp: stampOf(last.write) };
+}
+
+/**
+ * Returns a test for the newest revisions that decide the value at a Unix time: they begin with a put or delete by then,
+ * and no older write is near enough to be retried by one of them. A device or an undo may repeat a write at any distance.
+ */
+function sufficesAsOf({ core }: StoredHistory, asOfMs: number): Parameters<StoredHistory['revisionsOf']>[1] {
+  let isBounded = true;
+  return (acceptTime, read) => {
+    const oldest = read.at(-1);
+    if (oldest === undefined) return false;
+    const { write, acceptedMs } = oldest;
+    isBounded &&= !isDeviceClient(write.client) && !write.client.startsWith(UNDO_CLIENTS);
+    const isApart = write.acceptTime - acceptTime > core.rules.retryWindow;
+    // Of two revisions with one accept time, either may be the first.
+    const isFirst = read.at(-2)?.write.acceptTime !== write.acceptTime;
+    return isBounded && isApart && isFirst && acceptedMs <= asOfMs && kvMachine.isBlind(write.operation);
+  };
 }
 
 /** A page of the writes that were accepted from the Unix time `fromMs` on; null if the key has no such revision. */

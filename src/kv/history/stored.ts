@@ -50,7 +50,8 @@ export class StoredHistory {
     return this.core.exchange.utcOf(date - (date % HYBRID_TICKS_PER_MS)) ?? 0;
   }
 
-  revisionsOf(key: string): Revisions {
+  /** `suffices` is asked before each older revision, with its accept time and the revisions so far, newest first. */
+  revisionsOf(key: string, suffices?: (acceptTime: number, read: readonly Revision[]) => boolean): Revisions {
     const { claimed } = this.core.reader;
     const prefix = revisionsOf(key);
     const revisions: Revision[] = [];
@@ -60,6 +61,7 @@ export class StoredHistory {
       if (!storedKey.startsWith(prefix)) return false;
       isCut = revisions.length >= REVISIONS_MAX || bytes >= REVISION_BYTES_MAX;
       const name = revisionNameOf(storedKey);
+      if (name !== null && suffices?.(name.acceptTime, revisions) === true) return false;
       const first = isCut || name?.piece !== 0 ? null : claimed.read(storedKey, entry, this.now);
       if (name === null || first === null || isRefused(first)) return !isCut;
 

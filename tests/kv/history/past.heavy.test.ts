@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { json } from '../../../src/client/session/json-codec.js';
+import { StoredHistory } from '../../../src/kv/history/stored.js';
 import { codeOf, DAY, HOUR, MINUTE, openOffice } from './office.js';
 
 test('the history has every write with its user and value, long after compaction, at every replica', async () => {
@@ -30,6 +31,21 @@ test('the history has every write with its user and value, long after compaction
   const first = await docs().history('1', { limit: 3 });
   const second = await docs().history('1', { after: first.cursor });
   expect([[...first.writes, ...second.writes], second.cursor]).toEqual([history.writes, null]);
+});
+
+test('a read of the past skips the revisions before the put that decides it', async () => {
+  const { cluster, docs, pass } = await openOffice();
+  const times = [];
+  for (let p = 0; p < 10; p++) {
+    await docs().put('1', { p });
+    await docs().merge('1', { q: p });
+    await pass(HOUR);
+    times.push(cluster.now - MINUTE);
+  }
+  const read = vi.spyOn(StoredHistory.prototype, 'revisionsOf');
+  onTestFinished(() => read.mockRestore());
+  for (const p of [9, 7, 0]) expect(await docs().get('1', { asOf: times[p] })).toEqual({ p, q: p });
+  expect(read.mock.results.map(({ value }) => value.revisions.length)).toEqual([2, 6, 20]);
 });
 
 test('a value from before the setting is known from then on, and no earlier', async () => {

@@ -66,7 +66,8 @@ on_windows() {
   "$root/node_modules/.bin/esbuild" "$bin"/*.{js,cjs} --target=node22 --outdir=lowered --log-level=warning
   cp lowered/*.js "$bin"
   for name in main replica; do mv "$bin/$name-code.js" "$bin/$name-code.cjs"; done
-  export WINEPREFIX=$PWD/wine WINEDEBUG=-all
+  # Node.js 22 calls its SQLite module experimental.
+  export WINEPREFIX=$PWD/wine WINEDEBUG=-all NODE_OPTIONS=--disable-warning=ExperimentalWarning
   # Stops only the processes of this prefix.
   trap 'wineserver --kill || true' EXIT
   timeout 300 wine winecfg -v win10

@@ -36,7 +36,8 @@ export type LockAttempt =
 const HELD: LockAttempt = { kind: 'held' };
 /** The errors of a file system without locks. libuv has no name for ENOLCK. */
 const REFUSED = ['ENOLCK', `Unknown system error -${system.errno.ENOLCK}`, 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'];
-const SQLITE_BUSY = 5;
+/** SQLite's text for `SQLITE_BUSY`. Errors in Deno do not have that code. */
+const SQLITE_BUSY = 'database is locked';
 
 const require = createRequire(import.meta.url);
 
@@ -123,7 +124,7 @@ function lockWithSqlite(path: string): LockAttempt {
     database.exec('pragma journal_mode = memory; begin exclusive');
   } catch (thrown) {
     database?.close();
-    if ((thrown as { readonly errcode?: number }).errcode === SQLITE_BUSY) return HELD;
+    if (messageOf(thrown).includes(SQLITE_BUSY)) return HELD;
     return { kind: 'unavailable', reason: `cannot lock with SQLite: ${firstLineOf(thrown)}` };
   }
   const holder = database;

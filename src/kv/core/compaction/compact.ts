@@ -251,6 +251,7 @@ function compactSum<Op, Value>(
   upTo: number,
   extent: Extent<Op>,
 ): boolean {
+  if (history[0] === undefined || !isIncrement(history[0], log.rules)) return false;
   const count = countEarlier(history, upTo + 1);
   const last = history[count - 1];
   if (last === undefined || !maySum(log, last, extent) || log.ledger.on(key).length > 0) return false;

@@ -35,6 +35,9 @@ const stock = (fields: number): Item =>
 
 const NOISE = randomBytes(4_000_000);
 
+/** The time at which half of the revisions had been written. */
+let halfway = new Date();
+
 /** Each turn has other content, since equal files are stored once. */
 function file(kB: number, turn: number): Uint8Array<ArrayBuffer> {
   NOISE.writeInt32LE(turn);
@@ -73,6 +76,9 @@ const FEATURES: readonly Feature[] = [
   ),
   feature('history', 'revisions', 'history', async (all, size) => assert.equal(await all.history('sale'), size)),
   feature('get as of a time', 'revisions', 'getAsOf', async (all) => assert.ok(await all.getAsOf('sale', new Date()))),
+  feature('get as of an earlier time', 'revisions', 'getAsOf', async (all) =>
+    assert.ok(await all.getAsOf('sale', halfway)),
+  ),
   feature('put of an attachment', 'kB', 'putFile', (all, size, turn) => all.putFile(keyOf(turn), file(size, turn))),
   feature('get of an attachment', 'kB', 'getFile', async (all, size) =>
     assert.equal(await all.getFile('first'), 1_000 * size),
@@ -93,7 +99,10 @@ const FEATURES: readonly Feature[] = [
 async function prepare({ records, fill = records.putAll }: Store, { grows }: Feature, size: number): Promise<void> {
   if (grows === 'fields') await fill?.([['stock', stock(size)]]);
   if (grows === 'records') for (let from = 0; from < size; from += BATCH) await fill?.(salesFrom(from));
-  if (grows === 'revisions') for (let n = 0; n < size; n++) await records.putKept?.('sale', sale(n));
+  for (let n = 0; grows === 'revisions' && n < size; n++) {
+    if (n === size / 2) halfway = new Date();
+    await records.putKept?.('sale', sale(n));
+  }
   if (grows === 'kB') await records.putFile?.('first', file(size, -1));
 }
 

@@ -22,7 +22,8 @@ export function checkedStamp(stamp: Stamp, what: string): Stamp {
 
 /** Parses a stamp, `TIME@ID#INCARNATION`, as `barista log` prints it; null if it is invalid. */
 export function readStamp(text: string): Stamp | null {
-  const [, time = '', name = '', incarnation = ''] = /^(\d+)@(.+)#(\d+)$/.exec(text) ?? [];
+  const [, time, name, incarnation] = /^(\d+)@(.+)#(\d+)$/.exec(text) ?? [];
+  if (name === undefined) return null;
   const [acceptTime, incarnationNumber] = [Number(time), Number(incarnation)];
   if (
     checkId(name) !== null ||

@@ -2,6 +2,7 @@ import { isDeviceClient } from '../../base/device-id.js';
 import { BaristaError } from '../../base/errors.js';
 import { UNDO_CLIENTS } from '../../base/history-keys.js';
 import { quoted } from '../../base/printable.js';
+import { isExpired } from '../core/keys/key-history.js';
 import type { Fate, HistoryReply, HistoryRequest, PastWrite, Stage, WriteName } from '../core/messages/history.js';
 import type { ReadReply } from '../core/messages/messages.js';
 import { type AcceptStamp, dateOf, hasSameStamp, stampOf } from '../core/model/write.js';
@@ -14,6 +15,9 @@ type Page = Pick<Extract<HistoryReply<KvOperation>, { kind: 'history' }>, 'base'
 
 /** The value that results from the writes that replicas had accepted by a Unix time. Throws if that is unknown. */
 export function readAsOf(stored: StoredHistory, key: string, asOfMs: number): ReadReply<Uint8Array> {
+  const unchanged = readUnchanged(stored, key, asOfMs);
+  if (unchanged !== null) return unchanged;
+
   const steps = stepsOf(stored, key, stored.revisionsOf(key, sufficesAsOf(stored, asOfMs)).revisions);
   const end = steps.findLastIndex(({ atMs }) => atMs <= asOfMs) + 1;
   const last = steps[end - 1];
@@ -24,6 +28,29 @@ export function readAsOf(stored: StoredHistory, key: string, asOfMs: number): Re
   }
   const value = valueIn(stateAt(foldSteps(stored, steps.slice(0, end)), key, stored.dateAt(asOfMs)));
   return value === undefined ? { kind: 'absent' } : { kind: 'found', value, stamp: stampOf(last.write) };
+}
+
+/**
+ * The stored value, if the key has had it since a Unix time, and the newest revision is that of the write which decides it;
+ * otherwise null. A replay ends with the stored value, so no older revision can change this result.
+ */
+function readUnchanged(stored: StoredHistory, key: string, asOfMs: number): ReadReply<Uint8Array> | null {
+  const last = stored.lastWriteOn(key);
+  if (last === null || stored.msOf(dateOf(last)) > asOfMs) return null;
+  const isOlder = (acceptTime: number): boolean => acceptTime < last.acceptTime;
+  const newest = stored.revisionsOf(key, isOlder).revisions.at(-1);
+  if (newest === undefined || newest.acceptedMs > asOfMs || !hasSameStamp(newest.write, last)) return null;
+
+  const { state, sinceMs } = stored.checkpointOf(key);
+  const value = valueIn(state);
+  if (sinceMs > asOfMs) return null;
+  if (value === undefined) return { kind: 'absent' };
+
+  const folded = stored.core.reader.claimed.folded(key);
+  const isDeciding = folded?.kind === 'value' && hasSameStamp(folded.last, last);
+  return isDeciding && !isExpired(folded, stored.dateAt(asOfMs))
+    ? { kind: 'found', value, stamp: stampOf(last) }
+    : null;
 }
 
 /**

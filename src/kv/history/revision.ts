@@ -156,7 +156,7 @@ function readCheckpoint(reader: ByteReader, { key, operation }: Write<KvOperatio
 }
 
 function readWrite(reader: ByteReader, key: string, body: Uint8Array): Write<KvOperation> {
-  const [write] = decodeWrites(reader.bytes(), kvOperationCodec, { key, body });
+  const [write] = decodeWrites(reader.view(), kvOperationCodec, { key, body });
   if (write?.key !== key || kvMachine.reads(write.operation).length > 0) throw new RangeError('invalid write');
   return write;
 }

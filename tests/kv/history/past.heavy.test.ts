@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { BaristaError } from '../../../src/base/errors.js';
 import { json } from '../../../src/client/session/json-codec.js';
 import { StoredHistory } from '../../../src/kv/history/stored.js';
 import { codeOf, DAY, HOUR, MINUTE, openOffice } from './office.js';
@@ -44,8 +45,46 @@ test('a read of the past skips the revisions before the put that decides it', as
   }
   const read = vi.spyOn(StoredHistory.prototype, 'revisionsOf');
   onTestFinished(() => read.mockRestore());
-  for (const p of [9, 7, 0]) expect(await docs().get('1', { asOf: times[p] })).toEqual({ p, q: p });
-  expect(read.mock.results.map(({ value }) => value.revisions.length)).toEqual([2, 6, 20]);
+  for (const p of [8, 7, 0]) expect(await docs().get('1', { asOf: times[p] })).toEqual({ p, q: p });
+  expect(read.mock.results.map(({ value }) => value.revisions.length)).toEqual([4, 6, 20]);
+});
+
+test('a read of the past takes one revision of a key that has not changed since', async () => {
+  const { cluster, docs, counters } = await openOffice();
+  await docs().put('patched', { p: 0 });
+  for (let p = 1; p <= 20; p++) {
+    await docs().put('put', { p });
+    await docs().merge('patched', { p });
+    await docs().put('deleted', { p });
+    await counters().increment('n', 1);
+  }
+  await docs().delete('deleted');
+  const asOf = cluster.now + 1_000;
+  await cluster.advance(MINUTE);
+
+  const read = vi.spyOn(StoredHistory.prototype, 'revisionsOf');
+  onTestFinished(() => read.mockRestore());
+  const values = await Promise.all(['put', 'patched', 'deleted', 'n'].map((id) => docs().get(id, { asOf })));
+  expect(values).toEqual([{ p: 20 }, { p: 20 }, undefined, 20]);
+  expect(read.mock.results.map(({ value }) => value.revisions.length)).toEqual([1, 1, 1, 1]);
+});
+
+test('a value that is about to expire is absent as of a later time', async () => {
+  const { cluster, docs } = await openOffice();
+  await docs().put('1', { p: 1 }, { ttlMs: 1_000 });
+  const values = await Promise.all([500, 1_500].map((ms) => docs().get('1', { asOf: cluster.now + ms })));
+  expect(values).toEqual([{ p: 1 }, undefined]);
+});
+
+test('a history builds no error for a write that is not a dismissal', async () => {
+  const { docs } = await openOffice();
+  for (let p = 0; p < 5; p++) await docs().put('1', { p });
+  // Each new error calls the constructor of its superclass.
+  const construct = vi.fn(Reflect.construct);
+  Object.setPrototypeOf(BaristaError, new Proxy(Error, { construct }));
+  onTestFinished(() => void Object.setPrototypeOf(BaristaError, Error));
+  expect((await docs().history('1')).writes).toHaveLength(5);
+  expect(construct).toHaveBeenCalledTimes(0);
 });
 
 test('a value from before the setting is known from then on, and no earlier', async () => {
@@ -128,6 +167,12 @@ test("a device's increment that two servers accept is listed once", async () => 
     [a, b].map(async (at) => (await counters('eva', at).history('n')).writes[0].stamp.origin),
   );
   expect(origins).toEqual([a.origin, b.origin]);
+  cluster.heal();
+  await cluster.converge();
+  expect(await b.session().get('k/n', { asOf: cluster.now })).toMatchObject({
+    value: '5',
+    stamp: { origin: a.origin },
+  });
   await heal();
   expect((await counters().history('n')).writes).toMatchObject([{ user: 'ana', value: 5 }]);
 });

@@ -5,9 +5,9 @@ import { compareKeys } from '../base/ids.js';
 import { isRefused, promised } from '../base/outcome.js';
 import { isReservedKey } from '../base/reserved-keys.js';
 import type { Cancel, Clock } from '../base/time.js';
-import type { Extent, Source, State, Stored } from '../client/query/source.js';
+import { type Extent, NO_VALUE, type Source, type State, type Stored } from '../client/query/source.js';
 import { millisecondsOf } from '../client/session/stamp.js';
-import type { KeyEntry } from '../kv/core/ports/storage.js';
+import { type KeyEntry, LASTING } from '../kv/core/ports/storage.js';
 import { STEP_MS } from '../kv/core/time/time-of-day.js';
 import type { ChangeFeed } from '../kv/feed/feed.js';
 import type { ChangeFeeds } from '../kv/feed/feeds.js';
@@ -109,6 +109,7 @@ export class ReplicaSource implements Source {
     const { claimed } = this.#feeds.core.reader;
     const storedOf = (key: string, entry: KeyEntry<KvOperation>): Stored | null => {
       if (isReservedKey(key)) return null;
+      if (entry === LASTING) return { key, value: NO_VALUE, isPending: false, expiresAt: null };
       if (claimed.hasUnclaimed(key, entry)) unclaimed.push(key);
       const found = claimed.read(key, entry, now);
       if (found === null) return null;
@@ -121,7 +122,7 @@ export class ReplicaSource implements Source {
       lacks: () => null,
       gather: (items, read) => items.map(read),
       getMany: (keys) => keys.flatMap((key) => storedOf(key, claimed.entryOf(key)) ?? []),
-      scan: (_, { from, before }, reverse, limit) => {
+      scan: (_, { from, before }, reverse, limit, keysOnly) => {
         const all: Stored[] = [];
         const visit = (key: string, entry: KeyEntry<KvOperation>): boolean => {
           const isInside = reverse ? compareKeys(key, from) >= 0 : before === null || compareKeys(key, before) < 0;
@@ -130,7 +131,7 @@ export class ReplicaSource implements Source {
           if (stored !== null) all.push(stored);
           return true;
         };
-        claimed.walkRange(from, before, reverse, visit);
+        claimed.walkRange(from, before, reverse, visit, keysOnly);
         return all;
       },
     };

@@ -1,6 +1,7 @@
 import { sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
+import { countBefore } from '../../base/maps.js';
 import { keyOf, listingOf, type Runs, resorted } from './order.js';
 import { type Extent, NO_VALUE, type State, type Stored } from './source.js';
 
@@ -51,6 +52,8 @@ export class Table {
   /** The items with a time to live, the next to expire first. */
   #expiring: Item[] = [];
   readonly #items = new Map<string, Item>();
+  /** The keys that a counted table has loaded and that never expire, in order. They need no item. */
+  #counted: string[] = [];
   readonly #changed = new Set<string>();
   /** The key at which loading continues; null when the table is complete. */
   #next: string | null;
@@ -81,7 +84,7 @@ export class Table {
 
   /** The number of keys. */
   get size(): number {
-    return this.#items.size;
+    return this.#items.size + this.#counted.length;
   }
 
   get #isCounted(): boolean {
@@ -130,12 +133,15 @@ export class Table {
     this.error = null;
     this.#next = this.extent.from;
     this.#unseen = new Set(this.#items.keys());
+    // No result is read until the table has loaded, so these keys can be counted anew.
+    if (this.#counted.splice(0).length > 0) this.version += 1;
   }
 
   /** Frees the items. With an error, the table stays empty until `reload`. */
   clear(error: BaristaError | null, ordering = this.ordering): void {
     for (const all of [this.#items, this.#changed, this.invalid, this.#unseen]) all.clear();
     [this.#sorted, this.#expiring, this.wasLoaded, this.error, this.ordering] = [[], [], false, error, ordering];
+    this.#counted = [];
     this.#next = error === null ? this.extent.from : null;
     this.#forgetTouched();
     this.version += 1;
@@ -160,7 +166,7 @@ export class Table {
       const found = isLimited ? [] : state.getMany([...keys]);
       return () => {
         const gone = isLimited ? new Set(this.#items.keys()) : keys;
-        const present = found.concat(step);
+        const present = this.#isCounted && !isLimited ? this.#count(keys, found, step) : found.concat(step);
         for (const unmet of [gone, this.#unseen]) if (unmet.size > 0) for (const { key } of present) unmet.delete(key);
         this.#next = isLimited || step.length < count ? null : `${step.at(-1)?.key}\0`;
         if (this.#next === null) {
@@ -175,6 +181,26 @@ export class Table {
       if (thrown instanceof BaristaError) return () => this.clear(thrown);
       throw thrown;
     }
+  }
+
+  /** Updates `#counted`, and returns the entries that need an item. `found` has the changed keys that are present. */
+  #count(changed: ReadonlySet<string>, found: readonly Stored[], step: readonly Stored[]): Stored[] {
+    const counted = this.#counted;
+    const isListed = (key: string): boolean =>
+      counted[countBefore(counted.length, (at) => compareKeys(counted[at] as string, key) < 0)] === key;
+    const removed = new Set([...changed].filter(isListed));
+    const others = found.filter(({ key, expiresAt }) => expiresAt !== null || !removed.delete(key));
+    this.#counted = resorted(counted, compareKeys, [...removed], []);
+
+    const { length } = this.#counted;
+    const areNew = this.#items.size + changed.size === 0;
+    for (const stored of step) {
+      const { key, expiresAt } = stored;
+      if (expiresAt === null && (areNew || !(this.#items.has(key) || changed.has(key)))) this.#counted.push(key);
+      else others.push(stored);
+    }
+    if (removed.size > 0 || this.#counted.length > length) this.version += 1;
+    return others;
   }
 
   #apply(gone: Iterable<string>, present: readonly Stored[]): void {
@@ -206,7 +232,7 @@ export class Table {
     if (this.#touched.size + removed.length + added.length > TOUCHED_MAX) this.#forgetTouched();
     else for (const listing of listingsOf([...removed, ...added])) this.#touched.set(listing, this.version + 1);
     if (removed.length + added.length > 0) this.version += 1;
-    if (this.#items.size <= KEYS_MAX) return;
+    if (this.size <= KEYS_MAX) return;
     const advice = 'Use a narrower prefix, or a scan.';
     this.clear(new BaristaError('ERR_OVERLOADED', `an index or query holds at most ${KEYS_MAX} keys`, { advice }));
   }

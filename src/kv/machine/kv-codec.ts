@@ -160,8 +160,12 @@ function unshared(bytes: Uint8Array, slab?: Slab): Uint8Array {
   return copy;
 }
 
+function isLasting(kind: number): boolean {
+  return kind === KINDS.put || kind === KINDS.total;
+}
+
 /** Encodes operations for the disk. */
-export const kvOperationCodec = { kindOf, bodyOf, decode, detached, expiresOf, bodyBytesMax } as const;
+export const kvOperationCodec = { kindOf, bodyOf, decode, detached, expiresOf, isLasting, bodyBytesMax } as const;
 
 function numberFrom(body: Uint8Array): number {
   const number = integerOf(body);
@@ -213,9 +217,9 @@ function expiringFrom(kind: 'put' | 'putIfAbsent', body: Uint8Array): KvOperatio
   return { kind, ttlMs, expires: timeFrom(body, TIME_BYTES), value: valueFrom(body, 2 * TIME_BYTES) };
 }
 
-/** Copies the value, so that it does not keep the whole body in memory. */
+/** Like the value of a plain put, it shares the buffer of the body. A copy would allocate outside the heap. */
 function valueFrom(body: Uint8Array, at: number): Uint8Array {
-  const value = body.slice(at);
+  const value = body.subarray(at);
   const { valueBytesMax } = DEFAULT_LIMITS;
   if (value.length > valueBytesMax) throw new RangeError(`value too large: ${value.length} bytes`);
   return value;

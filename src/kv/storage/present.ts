@@ -1,7 +1,8 @@
 import type { BytesPart } from '../../base/byte-codec.js';
 import { compareKeys, compareKeysDescending } from '../../base/ids.js';
 import { isEmpty } from '../core/keys/key-history.js';
-import type { KeyEntry, Visit } from '../core/ports/storage.js';
+import type { VersionVector } from '../core/model/version-vector.js';
+import { type KeyEntry, LASTING, type Visit } from '../core/ports/storage.js';
 import type { Layer } from './layer.js';
 import type { RecordFormat } from './record-format.js';
 import type { Table } from './table.js';
@@ -25,6 +26,7 @@ interface Walk<Op> {
   readonly after: string | null;
   readonly reverse: boolean;
   readonly visit: Visit<Op>;
+  readonly skimmed: VersionVector | undefined;
 }
 
 /** Implements a storage's `walk`: scans the table once, merging in the changes of the layers. */
@@ -32,9 +34,11 @@ export function walkPresent<Op>(
   table: Table,
   all: Layers<Op>,
   format: RecordFormat<Op>,
-  decode: (key: string, stored: BytesPart) => KeyEntry<Op>,
-  { after, reverse, visit }: Walk<Op>,
+  decodeStored: (key: string, stored: BytesPart) => KeyEntry<Op>,
+  { after, reverse, visit, skimmed }: Walk<Op>,
 ): void {
+  const decode = (key: string, stored: BytesPart): KeyEntry<Op> =>
+    skimmed !== undefined && format.isLasting(stored, skimmed) ? LASTING : decodeStored(key, stored);
   const layers = all.filter((layer) => layer !== null && layer.entries.size > 0) as readonly Layer<Op>[];
   if (layers.length === 0) return table.walk(after, reverse, (key, found) => visit(key, decode(key, found)));
   const compare = reverse ? compareKeysDescending : compareKeys;
@@ -46,26 +50,34 @@ export function walkPresent<Op>(
   const give = (upTo: string | null): boolean => {
     while (!isOver && next.done !== true && (upTo === null || compare(next.value, upTo) <= 0)) {
       const key = next.value;
-      const entry = entryIn(layers, format, key);
+      const entry = entryIn(layers, format, key, skimmed);
       next = changed.next();
-      isOver = entry !== undefined && !isEmpty(entry) && !visit(key, entry);
+      isOver = entry !== undefined && (entry === LASTING || !isEmpty(entry)) && !visit(key, entry);
     }
     return !isOver;
   };
   table.walk(after, reverse, (key, found) => {
+    const followsChanges = next.done !== true && compare(next.value, key) <= 0;
     // The entry is decoded first, because it is valid only until the next read.
-    const entry = layers.some(({ entries }) => entries.has(key)) ? null : decode(key, found);
-    isOver = !give(key) || (entry !== null && !visit(key, entry));
+    const entry = followsChanges && layers.some(({ entries }) => entries.has(key)) ? null : decode(key, found);
+    isOver = (followsChanges && !give(key)) || (entry !== null && !visit(key, entry));
     return !isOver;
   });
   give(null);
 }
 
-function entryIn<Op>(layers: readonly Layer<Op>[], format: RecordFormat<Op>, key: string): KeyEntry<Op> | undefined {
+function entryIn<Op>(
+  layers: readonly Layer<Op>[],
+  format: RecordFormat<Op>,
+  key: string,
+  skimmed: VersionVector | undefined,
+): KeyEntry<Op> | undefined {
   for (const layer of layers) {
     const entry = layer.entries.get(key);
-    if (entry !== undefined)
-      return typeof entry === 'number' ? format.decodeEntry(key, layer.encodedEntry(entry)) : entry;
+    if (entry === undefined) continue;
+    if (typeof entry !== 'number') return entry;
+    const encoded = layer.encodedEntry(entry);
+    return skimmed !== undefined && format.isLasting(encoded, skimmed) ? LASTING : format.decodeEntry(key, encoded);
   }
   return undefined;
 }

@@ -229,3 +229,26 @@ describe('the disk format', () => {
     );
   });
 });
+
+describe('an entry is lasting', () => {
+  const a = originOf('a' as ReplicaId, 0);
+  const value = new Uint8Array([1]);
+  const put = { origin: a, acceptTime: 9, client: 'c', clientTime: 1, key: 'k', operation: { kind: 'put', value } };
+  const device = `device~${'0'.repeat(24)}~ana`;
+
+  test.each([
+    ['with a put', true, null, [{ ...put, after: 5, over: { origin: a, acceptTime: 3 } }]],
+    ['with a compacted total', true, { ...put, operation: { kind: 'total', value } }, []],
+    ['with the put of a device', true, null, [{ ...put, client: device, madeAt: 5 }]],
+    ['unless that is overruled', false, null, [{ ...put, client: device, overruled: true }]],
+    ['unless it is unclaimed', false, null, [{ ...put, acceptTime: 10 }]],
+    ['unless it has lost its value', false, null, [{ ...put, valueDropped: true }]],
+    ['unless it expires', false, null, [{ ...put, operation: { kind: 'put', value, ttlMs: 1, expires: 20 } }]],
+    ['unless a delete follows', false, { ...put, acceptTime: 8 }, [{ ...put, operation: { kind: 'delete' } }]],
+  ])('%s', (_, expected, base, history) => {
+    const format = new RecordFormat(kvOperationCodec, dictionary);
+    const arena = new EntryArena();
+    const entry = arena.at(format.encodeEntry({ base, history }, arena));
+    expect(format.isLasting(entry, new VersionVector([[a, 9]]))).toBe(expected);
+  });
+});

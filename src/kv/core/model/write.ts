@@ -193,7 +193,7 @@ export function plainOf<Op>(write: Write<Op>): Write<Op> {
 export type Bound = Pick<Write<never>, 'after' | 'madeAt' | 'overruled'>;
 
 /** The bound of an overruled write, which counts as made before all others. */
-const OVERRULED_BOUND = 1;
+export const OVERRULED_BOUND = 1;
 
 /** The earliest time at which a device's write counts as made. */
 export const MADE_MIN = OVERRULED_BOUND + 1;

@@ -41,8 +41,11 @@ export interface ReplicaStorage<Op> {
   count(origin: Origin, after: number, upTo: number): number;
   /** The keys that have a history or a base, ascending by code point. If `after` is given, they begin after it. */
   keys(after?: string): Iterator<string>;
-  /** Visits the keys beyond `after` in either order, until `visit` returns false. `visit` must not change anything. */
-  walk(after: string | null, reverse: boolean, visit: Visit<Op>): void;
+  /**
+   * Visits the keys beyond `after` in either order, until `visit` returns false. `visit` must not change anything. With
+   * `skimmed`, it may get `LASTING` for a key whose only write that vector covers.
+   */
+  walk(after: string | null, reverse: boolean, visit: Visit<Op>, skimmed?: VersionVector): void;
   /** The number of writes in the log, without the bases. */
   readonly size: number;
   /** About how many keys there are. */
@@ -85,6 +88,9 @@ export interface KeyEntry<Op> {
   /** The same writes, if reading `history` is costly. */
   readonly view?: History<Op>;
 }
+
+/** Stands for an entry that was not decoded. Its key has a value that never expires. */
+export const LASTING: KeyEntry<never> = { base: null, history: [] };
 
 /** Receives a key and its entry. Returns true to continue. */
 export type Visit<Op> = (key: string, entry: KeyEntry<Op>) => boolean;

@@ -33,6 +33,10 @@ const UNUSED = new Set([
   '#compactedElsewhere',
   // Matters only for stored milestones. No log of the search reaches the 4 kB of the first.
   '#currentAt',
+  // Decides only the forms of merges, of devices' writes, of history and of puts under hybrid clocks. The search has none.
+  'gate',
+  // The last reading of the monotonic clock, which stands still in the search.
+  '#at',
 ]);
 
 const inspector = new Inspector();

@@ -249,6 +249,8 @@ const partsOf = (name: string, keys: readonly string[], value = 'v'): readonly B
   })),
 ];
 const keysOf = (count: number): string[] => Array.from({ length: count }, (_, i) => `k${String(i).padStart(3, '0')}`);
+/** Beyond the drift limit for an unrestricted peer. */
+const IN_2091 = timeIn(Date.UTC(2091, 0) - Date.now());
 const T = (): number => timeIn(-60_000);
 const pageOf = (peer: string, fields: Partial<Parameters<typeof page>[0]>): Fields => ({
   4: vector(entry(peer, timeIn(0))),
@@ -342,14 +344,14 @@ export const LIES: readonly BadBatch[] = [
     ...pageOf(peer, { vector: vector(entry(peer, 2)) }),
     4: vector(entry(peer, 1)),
   })),
-  batchWith('with a base store far ahead', 'ERR_CLOCK_DRIFT', (peer) => pageOf(peer, { time: timeIn(3_600_000) })),
+  batchWith('with a base store of 2091', 'ERR_CLOCK_DRIFT', (peer) => pageOf(peer, { time: IN_2091 })),
   batchWith('with a base store at 2^53 - 1', 'ERR_CLOCK_DRIFT', (peer) =>
     pageOf(peer, { time: Number.MAX_SAFE_INTEGER }),
   ),
-  batchWith('with a write two minutes ahead', 'ERR_CLOCK_DRIFT', (peer) => {
-    const time = timeIn(120_000);
-    return { ...writesOf(plain(peer, time, LARGE_KEY)), 4: vector(entry(peer, time)) };
-  }),
+  batchWith('with a write of 2091', 'ERR_CLOCK_DRIFT', (peer) => ({
+    ...writesOf(plain(peer, IN_2091, LARGE_KEY)),
+    4: vector(entry(peer, IN_2091)),
+  })),
   batchWith('with a write at 2^53 - 1', 'ERR_CLOCK_DRIFT', (peer) => ({
     ...writesOf(plain(peer, Number.MAX_SAFE_INTEGER, LARGE_KEY)),
     4: vector(entry(peer, Number.MAX_SAFE_INTEGER)),

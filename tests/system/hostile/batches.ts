@@ -1,4 +1,5 @@
 import { hashText } from '../../../src/base/hash.js';
+import { EDITION } from '../../../src/base/release.js';
 import { WireType } from '../../../src/base/thrift-types.js';
 import { difference, number, string } from '../../rpc/packed.js';
 import { TARGET } from './target.js';
@@ -89,6 +90,7 @@ export function batch(peer: string, changes: Fields = {}): Value {
     4: vector(entry(peer, 0)),
     5: bool(false),
     6: standing(),
+    11: i32(EDITION),
     ...changes,
   };
   return struct(fields);

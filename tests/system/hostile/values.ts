@@ -1,3 +1,4 @@
+import { EDITION } from '../../../src/base/release.js';
 import { WireType } from '../../../src/base/thrift-types.js';
 import type { Shape } from '../../../src/rpc/codec.js';
 import { METHODS } from '../../../src/rpc/services.js';
@@ -150,7 +151,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     12: bool(false),
     13: bool(true),
     14: i32(1),
-    15: i32(2),
+    15: i32(EDITION),
     16: bool(false),
     17: i64(1),
     18: struct({ 1: text('k'), 2: i32(1) }),

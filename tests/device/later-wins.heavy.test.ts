@@ -317,3 +317,32 @@ describe.each([
     expect(ana.problems).toHaveLength(value === undefined ? 1 : 0);
   });
 });
+
+test.each([
+  ['after it has learned of the loss', true, ['{"price":2}', '{"name":"Mocha"}']],
+  ['before that', false, ['{"name":"Mocha"}']],
+])('a lost edit stays listed only if its device makes a losing put %s', async (_, syncsBetween, losers) => {
+  const { world, servers, ana } = await cafe(['a']);
+  const [server] = servers;
+  const menu = ana.collection('', json());
+  const inOffice = (document) => {
+    world.jump(DAY);
+    server.put('item', JSON.stringify(document));
+    world.jump(DAY);
+  };
+  inOffice({ name: 'Latte', price: 1 });
+  await ana.sync().then(ana.offline);
+
+  await menu.merge('item', { price: 2 });
+  inOffice({ name: 'Latte', price: 3 });
+  if (syncsBetween) await ana.sync().then(ana.offline);
+  world.jump(DAY);
+  await menu.put('item', { name: 'Mocha' });
+  inOffice({ name: 'Latte', price: 4 });
+  await ana.sync();
+
+  expect(server.get('item')).toBe('{"name":"Latte","price":4}');
+  expect(server.losers()).toEqual(losers);
+  await world.compact(servers);
+  expect(server.losers()).toEqual(losers);
+});

@@ -2,7 +2,7 @@ import { deviceOfClient, isDeviceClient } from '../../../base/device-id.js';
 import { leavesOf, pointerOf } from '../../../base/fields.js';
 import type { Outdated } from '../../../base/state-machine.js';
 import { firstIn } from '../keys/base-rivals.js';
-import { madeOf } from '../keys/overruling.js';
+import { dateMadeOf, madeOf } from '../keys/overruling.js';
 import type { Fate } from '../messages/history.js';
 import type { KeyRules } from '../model/key-rules.js';
 import { listOf } from '../model/sequences.js';
@@ -37,9 +37,11 @@ export class Drafts<Op, Value> {
         this.#edits.set(nameField(later, path), later);
     }
 
+    // An overruled write keeps the time at which it was made only in its date.
+    const made = (it: Write<Op>): number => (it.overruled === true ? dateMadeOf(it) : madeOf(it));
     const isReplaced = (path: readonly string[]): boolean => {
       const next = this.#edits.get(nameField(write, path));
-      if (next !== undefined && next.clientTime > write.clientTime && madeOf(next) < write.acceptTime) return true;
+      if (next !== undefined && next.clientTime > write.clientTime && made(next) < write.acceptTime) return true;
       return path.length > 0 && isReplaced(path.slice(0, -1));
     };
     return dropped.length > 0 && dropped.every(({ path }) => isReplaced(path));

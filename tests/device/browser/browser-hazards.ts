@@ -259,6 +259,8 @@ export function diskHazards(browser) {
     const [site, server] = [await startSite(), await startServer()];
     const options = { servers: [server.url] };
     const tab = await browser.tab(site, options);
+    // Without a finished download, the restarted device could not read its counters offline.
+    await tab.synced();
     await tab.run((app) => {
       const parts = ['a', 'b', 'c'].map((key) => app.counts.part.increment(key));
       const sell = async () => {

@@ -37,6 +37,8 @@ const UNUSED = new Set([
   'gate',
   // The last reading of the monotonic clock, which stands still in the search.
   '#at',
+  // Decides only when the progress of the conflict index is stored.
+  '#unsaved',
 ]);
 
 const inspector = new Inspector();

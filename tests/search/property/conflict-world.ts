@@ -318,7 +318,9 @@ export class World {
         writes.some(
           (write) => `${dismissed(write.operation)} ${write.key}` === nameOf(it) && order(write, it.winner.stamp) < 0,
         );
-      const own = exact.filter((it) => it.key === key && !isKept(it) && !isNewLoss(it)).map(nameOf);
+      const own = exact
+        .filter((it) => it.key === key && !isKept(it) && !isNewLoss(it) && !this.#losesAfterDismissal(it, writes))
+        .map(nameOf);
       expect(own, `the conflicts at ${replica.id}, and those of the whole history`).toEqual(whole);
     }
     for (const [name, [conflict, vector]] of this.#final) {
@@ -334,6 +336,15 @@ export class World {
     }
     for (const write of writes)
       if (!listed.has(nameWrite(write)) && !dismissals.has(nameWrite(write))) this.#checkKept(write, writes);
+  }
+
+  /** True for a dismissed patch that has lost a field to a patch which no dismissing replica had. */
+  #losesAfterDismissal(conflict, writes): boolean {
+    const { key, operation, winner } = conflict;
+    const winning = winner && this.#writes.get(nameWrite({ key, ...winner.stamp }));
+    if (!winning || !kvMachine.isPatch(operation) || !kvMachine.isPatch(winning.operation)) return false;
+    const dismissals = writes.filter((it) => `${dismissed(it.operation)} ${it.key}` === nameOf(conflict));
+    return dismissals.length > 0 && dismissals.every((it) => !this.#known.get(nameWrite(it)).claimed.includes(winning));
   }
 
   /**

@@ -44,7 +44,7 @@ test.each([
   expect([await passes(max), await passes(max + 1)]).toEqual([true, false]);
 });
 
-/* A size is refused by itself, before the bytes that it announces are looked at. */
+/* A size above its limit is refused before any of the announced bytes are read. */
 
 test('a list has at most 65,536 elements', () => {
   const reading = (size) => () => {

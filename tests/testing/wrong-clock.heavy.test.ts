@@ -30,6 +30,7 @@ async function openOffice(errorMs) {
       office = await cluster.restart(office);
     },
     corrected: () => cluster.setClock(shop, cluster.now),
+    padSetBack: () => cluster.setClock(pad, cluster.now - 30 * DAY),
     syncs: () => atPad().put('other', cluster.now),
     leaves: () => cluster.partition(pad),
     put: () => atOffice().put('gate', { state: 'office' }),
@@ -81,6 +82,18 @@ describe.each([-90 * DAY, 90 * DAY])("the shop's clock is wrong by %d ms", (erro
   test.each(stories)('%s: the write of the %s stands', async (story, winner) => {
     const play = await openOffice(errorMs);
     expect(await play(story.split(' '))).toBe(winner);
+  });
+});
+
+describe("the offline pad's own clock is set back, and the office's is right", () => {
+  const stories = [
+    { writes: ['put', 'padPut'], winner: 'pad' },
+    { writes: ['padPut', 'put'], winner: 'office' },
+  ].flatMap(({ writes, winner }) => interleavings(writes, ['padSetBack']).map((story) => [story.join(' '), winner]));
+
+  test.each(stories)('%s: the write of the %s stands', async (story, winner) => {
+    const play = await openOffice(0);
+    expect(await play(['syncs', 'leaves', ...story.split(' ')])).toBe(winner);
   });
 });
 

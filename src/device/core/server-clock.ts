@@ -25,7 +25,7 @@ export class ServerClock {
   #origin: number | null = null;
   /** The last step, if it was taken for a sleep; else 0. */
   #slept = 0;
-  /** The clock has shown each time from this one on only after its last step, and in this run. */
+  /** Clock readings from this one on were taken in this run, and after the last step of the clock. */
   #unbrokenFrom = Number.POSITIVE_INFINITY;
 
   constructor(parts: ServerClockParts) {

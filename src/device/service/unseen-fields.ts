@@ -4,7 +4,7 @@ import { knows } from '../../kv/core/keys/causality.js';
 import type { Write } from '../../kv/core/model/write.js';
 import type { UnseenChange, UnseenCursor, UnseenPage } from '../../kv/core/reads/unseen-changes.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
-import { PATCH_EXISTING } from '../../kv/machine/kv-conflicts.js';
+import { needsRecord } from '../../kv/machine/kv-conflicts.js';
 import { digestAt, documentFor, editOf, NO_FIELD, NO_PARENT } from '../../kv/machine/kv-edits.js';
 
 /** `isMeant`: its writer means each field that it sets, even one that had this value already. */
@@ -119,9 +119,9 @@ export class UnseenFields {
   }
 
   #noteLife({ operation, write, isOwn, made }: Change): void {
-    if (write === null) return;
+    if (write === null || needsRecord(operation)) return;
     const { acceptTime, bornAt = 0 } = write;
-    if (isOwn && !(operation.kind === 'merge' && operation.procedure === PATCH_EXISTING)) this.#begun = acceptTime + 1;
+    if (isOwn) this.#begun = acceptTime + 1;
     else if (operation.kind === 'delete') this.#end = { after: acceptTime + 1, made };
     else if (bornAt > this.#end.after) this.#end = { after: bornAt, made: bornAt - 1 };
   }

@@ -106,9 +106,9 @@ function replayable(
   logged: Write<KvOperation>,
   previous: Uint8Array | undefined,
 ): Write<KvOperation> {
-  const { key, operation, madeAt, overruled, placedAt } = logged;
+  const { key, operation, madeAt, overruled, placedAt, bornAt } = logged;
   const placement = { ...(madeAt && { madeAt }), ...(overruled && { overruled }), ...(placedAt && { placedAt }) };
-  const write = withCausality(plainOf(logged), placement);
+  const write = withCausality(plainOf(logged), { ...placement, ...(bornAt && { bornAt }) });
   if (kvMachine.reads(operation).length === 0) return write;
 
   const folded = core.reader.claimed.folded(key);

@@ -5,6 +5,7 @@ import type { ClientId } from '../../base/ids.js';
 import type { Folding } from '../../base/state-machine.js';
 import { Effects } from '../core/keys/effects.js';
 import { missingProcedureMessage } from '../core/keys/key-history.js';
+import { RecordLife } from '../core/keys/record-life.js';
 import { VersionVector } from '../core/model/version-vector.js';
 import { dateOf, nameOperation, newWrite, type Write } from '../core/model/write.js';
 import { type KvOperation, kvMachine } from '../machine/kv.js';
@@ -25,7 +26,7 @@ export interface Step {
   readonly write: Write<KvOperation>;
   /** The Unix time from which the step counts. */
   readonly atMs: number;
-  /** False for an overruled or outdated write, which is not applied. */
+  /** False for an overruled or outdated write, and for a patch of an earlier record. It is not applied. */
   readonly isEffective: boolean;
   /** True if the key had the state after this step, until the next one. */
   isCertain: boolean;
@@ -82,6 +83,7 @@ class Replay {
   readonly #key: string;
   readonly #effects: Effects<KvOperation, Uint8Array>;
   readonly #folding: KvFolding;
+  readonly #life = new RecordLife<KvOperation>(kvMachine);
   /** The user of each operation so far. */
   readonly #users = new Map<string, string>();
   /** The effective writes from the last put or delete on. */
@@ -109,7 +111,7 @@ class Replay {
     if (isCopy) return;
     this.#users.set(name, user);
 
-    const isEffective = this.#effects.take(write);
+    const isEffective = this.#effects.take(write) && !this.#life.excludes(write);
     if (isEffective && kvMachine.isBlind(write.operation)) {
       this.#isKnown = true;
       this.#unconfirmed = this.steps.length;
@@ -166,7 +168,7 @@ class Replay {
   }
 
   #add(step: Step): void {
-    applyStep(this.#folding, step);
+    if (step.isEffective) this.#life.apply(this.#folding, step.write);
     this.steps.push(step);
   }
 }

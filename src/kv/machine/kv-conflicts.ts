@@ -7,6 +7,10 @@ import type { KvOperation } from './kv-operation.js';
 export const PATCH_CREATING = 'json-merge-patch@1';
 export const PATCH_EXISTING = 'json-merge-patch-existing@1';
 
+export function needsRecord(operation: KvOperation): boolean {
+  return operation.kind === 'merge' && operation.procedure === PATCH_EXISTING;
+}
+
 export function isPatch(operation: KvOperation): boolean {
   return (
     operation.kind === 'merge' && (operation.procedure === PATCH_CREATING || operation.procedure === PATCH_EXISTING)

@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest';
+import { bytesOf } from '../../../src/base/byte-codec.js';
+import { PATCH_EXISTING } from '../../../src/kv/machine/kv-conflicts.js';
 import { openOver } from './replicas.js';
 import { append, DAY, increment, MINUTE, put, Site, Sites } from './sites.js';
 
@@ -13,6 +15,20 @@ test('an absent member delays compaction for 30 days, and returns under its inca
   expect([a.replica.status.logSize, b.replica.status.logSize]).toEqual([0, 0]);
   sites.run([a, b, away]);
   expect([a.get('n'), b.get('n'), away.get('n'), away.replica.origin]).toEqual(['21', '21', '21', 'away#1']);
+});
+
+test("a returning member's put of a record that was replaced does not hinder a save of the new one", () => {
+  const sites = new Sites();
+  const [a, away] = sites.cluster('a', 'away');
+  away.write('room', put('{"guest":"Kim"}'));
+  sites.run([a], MINUTE);
+  a.write('room', { kind: 'delete' });
+  a.write('room', put('{"guest":"Lou"}'));
+  sites.run([a], 40 * DAY);
+  sites.exchange(a, away);
+  a.write('room', { kind: 'merge', procedure: PATCH_EXISTING, value: bytesOf('{"paid":true}'), expects: null });
+  sites.run([a, away]);
+  for (const site of [a, away]) expect(site.get('room')).toBe('{"guest":"Lou","paid":true}');
 });
 
 test('with the horizon "never" an append is applied at its place after years', () => {

@@ -7,7 +7,7 @@ import { readAttachments } from '../../../src/server/backup/attachments.js';
 import { ATTACHMENTS_SECTION, DEFECTS_SECTION, readDefects } from '../../../src/server/backup/sections.js';
 import { bytesIn } from '../../client/bundle/memory.js';
 
-/* A size in a file is refused by itself, before the bytes that it announces are read. */
+/* A size above its limit is refused before any of the announced bytes are read from the file. */
 
 test('a block of a bundle has at most about 16 MiB', async () => {
   const head = Buffer.alloc(9, 1);

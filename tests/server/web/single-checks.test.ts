@@ -117,7 +117,7 @@ describe("the authentication that a device's pieces share", () => {
   function sharing(expiresAt = null) {
     const clock = { time: 0, now: () => clock.time };
     const recent = new RecentGrants(clock);
-    /** True if the piece was authenticated anew. */
+    /** True if the piece was authenticated again. */
     const asksAt = async (time, token = 't') => {
       let isAsked = false;
       clock.time = time;

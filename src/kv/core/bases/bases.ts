@@ -206,7 +206,7 @@ function thinned<Op, Value>(
   // Size limits and the order of fields can still make a difference, and a replay must give the same bytes.
   const a = applyAll(floor, writes, rules, { keepsAbsence: true });
   const b = applyAll(floor, fewer, rules, { keepsAbsence: true });
-  return a !== null && b !== null && machine.equal(a.operation, b.operation) ? fewer : writes;
+  return a !== null && b !== null && a.bornAt === b.bornAt && machine.equal(a.operation, b.operation) ? fewer : writes;
 }
 
 /**
@@ -260,7 +260,8 @@ function applyAll<Op, Value>(
   if (start !== null && !hasChanged) return withCausality(start, { summary });
   const last = fold.last ?? (writes[0] as Write<Op>);
   const total = totalOf(last, machine.total(folded?.value, folded?.expires ?? null), summary, part);
-  return summary.anchor === initial.anchor ? begunWith(start, total) : total;
+  const placedAt = summary.anchor === initial.anchor ? start?.placedAt : 0;
+  return begunWith({ placedAt, bornAt: folded?.bornAt ?? 0 }, total);
 }
 
 /**

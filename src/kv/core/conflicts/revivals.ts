@@ -11,8 +11,8 @@ import { patchKnows } from './patch-knowledge.js';
  * Finds the patches of devices that may have revived a record or field, each with the delete or put that lacks it. A server
  * that has the removal lists the patch when it arrives (`late-operations.ts`), so this is for a server that lacked it. The
  * log does not say whether the device had a field, so one that it adds is listed too. The first patch of a record or field
- * stands for the later ones. A session's patch is listed only if it revives a record. Any patch is listed if it changes a
- * record that has replaced the one on which it was made.
+ * stands for the later ones. A session's patch is listed only if it revives a record. A patch that may create its record is
+ * also listed if it changes a later record than its own. Any other fails there (`record-life.ts`).
  */
 export function revivalsIn<Op, Value>(
   base: Write<Op> | null,

@@ -46,7 +46,7 @@ export function summed<Op, Value>(
     part ??= write.part;
     if (at === count - 1) total = totalOf(write, rules.machine.total(folding.value(), null), summary, part);
   }
-  return total && begunWith(base, total);
+  return total && begunWith(base ?? {}, total);
 }
 
 /** Begins a fold with the base. Null unless the writes are increments after it, none is a retry, and it never expires. */

@@ -3,9 +3,10 @@ import type { Folding } from '../../../base/state-machine.js';
 import { countEarlier, type History } from '../model/history.js';
 import type { KeyReading, KeyRules } from '../model/key-rules.js';
 import { VersionVector } from '../model/version-vector.js';
-import { type AcceptStamp, dateOf, type StampOrder, type Write } from '../model/write.js';
+import type { AcceptStamp, StampOrder, Write } from '../model/write.js';
 import type { KeyEntry } from '../ports/storage.js';
 import { Effects, isSuperseded, setsValue } from './effects.js';
+import { RecordLife } from './record-life.js';
 import { anchored, isIncluded, join, latestOf, stampsOf } from './summary.js';
 import { droppedAt, needsReplay, replayOf } from './trail.js';
 
@@ -18,9 +19,10 @@ import { droppedAt, needsReplay, replayOf } from './trail.js';
  * their result, the *base*. To *fold* is to apply the history to the base. A put or delete is *blind*: it does not read
  * the value, so a fold can begin at the last one.
  *
- * The rule has two exceptions:
+ * The rule has three exceptions:
  *
  * - Some writes take no effect, such as the second copy of a retry (effects.ts).
+ * - A saved form does not apply to a record that has replaced its own (record-life.ts).
  * - A write may arrive after later ones were compacted. A base can keep its last operations for that case, as its
  *   *trail*, and the write is replayed among them (trail.ts).
  */
@@ -83,6 +85,8 @@ export interface Folded<Op, Value> {
   readonly expires: number | null;
   /** For each origin, the last write that the value depends on; null if that is only `last`. */
   readonly basis: VersionVector | null;
+  /** See `RecordLife`. */
+  readonly bornAt: number;
 }
 
 /** True if the value has expired by the time of day `asOf`. */
@@ -130,7 +134,8 @@ export function foldAlone<Op, Value>(write: Write<Op>, { machine }: KeyRules<Op,
   const { lacks, expires } = folding;
   if (lacks !== null) return { kind: 'unknown', lacks };
   const value = folding.value();
-  return value === undefined ? null : { kind: 'value', value, last: write, expires, basis: null };
+  if (value === undefined) return null;
+  return { kind: 'value', value, last: write, expires, basis: null, bornAt: write.bornAt ?? 0 };
 }
 
 const NOTHING: readonly never[] = [];
@@ -155,6 +160,8 @@ export interface FoldPoint<Op, Value> {
   readonly basis: VersionVector;
   /** True if the value depends on more than `last`. */
   readonly isMixed: boolean;
+  /** See `RecordLife`. */
+  readonly bornAt: number;
 }
 
 /** The state just after `write`, if nothing before it counts. */
@@ -164,13 +171,14 @@ export function startOf<Op, Value>(write: Write<Op>, { machine }: KeyRules<Op, V
   const basis = new VersionVector();
   for (const { origin, acceptTime } of stampsOf(write)) basis.raise(origin, acceptTime);
   const isMixed = basis.size > 1 || basis.get(write.origin) > write.acceptTime;
-  return { value: folding.value(), expires: folding.expires, last: write, basis, isMixed };
+  return { value: folding.value(), expires: folding.expires, last: write, basis, isMixed, bornAt: write.bornAt ?? 0 };
 }
 
 /** Folds the writes on one key that take effect, from some state on. */
 export class KeyFold<Op, Value> {
   readonly #rules: KeyRules<Op, Value>;
   readonly #folding: Folding<Op, Value>;
+  readonly #life: RecordLife<Op>;
   readonly #basis: VersionVector;
   #last: Write<Op> | null;
   #isMixed: boolean;
@@ -179,6 +187,7 @@ export class KeyFold<Op, Value> {
   constructor(from: FoldPoint<Op, Value> | null, rules: KeyRules<Op, Value>) {
     this.#rules = rules;
     this.#folding = rules.machine.begin(from?.value, from?.expires);
+    this.#life = new RecordLife(rules.machine, from?.bornAt);
     this.#basis = from?.basis.clone() ?? new VersionVector();
     this.#last = from?.last ?? null;
     this.#isMixed = from?.isMixed ?? false;
@@ -187,7 +196,7 @@ export class KeyFold<Op, Value> {
   /** Applies the next write that takes effect. True if it changed the value. */
   take(write: Write<Op>): boolean {
     const readings = readingsOf(write, this.#rules);
-    const hasChanged = this.#folding.apply(write.operation, dateOf(write), readings);
+    const hasChanged = this.#life.apply(this.#folding, write, readings);
     for (const { basis } of readings) if (basis !== null) this.#basis.merge(basis);
     this.#isMixed ||= this.#basis.size > 0;
     this.#basis.raise(write.origin, write.acceptTime);
@@ -203,6 +212,7 @@ export class KeyFold<Op, Value> {
       last: this.#last,
       basis: this.#basis.clone(),
       isMixed: this.#isMixed,
+      bornAt: this.#life.bornAt,
     };
   }
 
@@ -225,7 +235,8 @@ export class KeyFold<Op, Value> {
     if (lacks !== null) return { kind: 'unknown', lacks };
     const value = this.#folding.value();
     if (value === undefined || this.#last === null) return null;
-    return { kind: 'value', value, last: this.#last, expires, basis: this.#isMixed ? this.#basis : null };
+    const basis = this.#isMixed ? this.#basis : null;
+    return { kind: 'value', value, last: this.#last, expires, basis, bornAt: this.#life.bornAt };
   }
 }
 

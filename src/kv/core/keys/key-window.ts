@@ -5,6 +5,7 @@ import { plainOf, type Write } from '../model/write.js';
 import type { ReplicaStorage } from '../ports/storage.js';
 import type { ValueUnder } from './key-history.js';
 import type { LongHistories } from './long-histories.js';
+import { begunWith } from './summary.js';
 import { needsReplay } from './trail.js';
 
 /** A history with fewer writes than this is used whole for a page of its outcomes. */
@@ -93,5 +94,6 @@ function isDivisible<Op, Value>(
 function baseOf<Op, Value>(log: WindowedLog<Op, Value>, value: ValueUnder<Op, Value>): Write<Op> | null | undefined {
   if (value === null) return null;
   if (value.kind === 'unknown') return undefined;
-  return plainOf({ ...value.last, operation: log.rules.machine.total(value.value, value.expires) });
+  const total = plainOf({ ...value.last, operation: log.rules.machine.total(value.value, value.expires) });
+  return begunWith(value, total);
 }

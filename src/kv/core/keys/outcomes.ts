@@ -10,6 +10,7 @@ import { overrulerIn } from './base-rivals.js';
 import { Effects, yieldsTo } from './effects.js';
 import { positionOf, readingsOf } from './key-history.js';
 import { dateMadeOf, isPlacedOperation } from './overruling.js';
+import { RecordLife } from './record-life.js';
 import { anchored, isIncluded, join, latestOf, summaryOf } from './summary.js';
 import { needsReplay, replayOf, unfold } from './trail.js';
 
@@ -83,6 +84,7 @@ class OutcomeReplay<Op, Value> {
   /** Decides which writes take effect; null if all do. */
   readonly #effects: Effects<Op, Value> | null;
   readonly #folding: Folding<Op, Value>;
+  readonly #life: RecordLife<Op>;
   readonly #outcomes: Fate[] = [];
   readonly #overruled = new Set<number>();
   readonly #restarting = new Set<Write<unknown>>();
@@ -116,6 +118,7 @@ class OutcomeReplay<Op, Value> {
     this.#effects = effects;
     this.#ofBase = base === null ? null : EFFECTIVE;
     this.#isValueDropped = base?.valueDropped === true && !rules.machine.isDelete(base.operation);
+    this.#life = new RecordLife(rules.machine, base?.bornAt);
     this.#folding = rules.machine.begin(undefined);
     if (base !== null) this.#folding.apply(base.operation, base.acceptTime);
   }
@@ -144,8 +147,9 @@ class OutcomeReplay<Op, Value> {
       this.#isValueDropped = write.valueDropped === true;
       this.#isBaseOverwritten = true;
     }
+    if (this.#life.excludes(write)) return { kind: 'no-effect', rule: 'inapplicable', by: this.#lastName };
     if (this.#isValueDropped) return this.#applyWithoutValue(write);
-    const hasChanged = this.#folding.apply(write.operation, date, readingsOf(write, this.#rules));
+    const hasChanged = this.#life.apply(this.#folding, write, readingsOf(write, this.#rules));
     this.#noteExpiry(write, { isExpired: expires !== null && expires <= date, hasChanged });
     const { lacks } = this.#folding;
     if (lacks !== null) return { kind: 'unknown', lacks };
@@ -160,7 +164,7 @@ class OutcomeReplay<Op, Value> {
   /** Without the value, nothing shows whether a write applied. It counts as effective. */
   #applyWithoutValue(write: Write<Op>): Fate {
     // A put without its value still has its expiry, and ends that of the value before it.
-    if (this.#rules.machine.isBlind(write.operation)) this.#folding.apply(write.operation, dateOf(write));
+    if (this.#rules.machine.isBlind(write.operation)) this.#life.apply(this.#folding, write);
     this.#last = write;
     return EFFECTIVE;
   }
@@ -221,7 +225,7 @@ class OutcomeReplay<Op, Value> {
       for (const at of this.#effectiveAt.splice(0)) this.#outcomes[at] = { kind: 'overwritten', by: nameOf(write) };
       this.#compacted = joined.base;
       isLost = joined.isInexact;
-      this.#folding.apply(joined.base.operation, joined.base.acceptTime);
+      this.#life.apply(this.#folding, joined.base);
     }
     const { anchor } = summaryOf(this.#compacted, rules);
     isLost ||= anchor !== null && rules.order(write, anchor) < 0;

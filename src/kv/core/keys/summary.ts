@@ -260,10 +260,12 @@ export function totalOf<Op>(last: Write<Op>, operation: Op, summary: Summary, pa
   return total;
 }
 
-/** Returns a total with what `start` records of the put or delete that its value began with. */
-export function begunWith<Op>(start: Write<Op> | null, total: Write<Op>): Write<Op> {
-  const { placedAt, bornAt } = start ?? {};
-  if (placedAt === undefined && bornAt === undefined) return total;
+/** Returns a total with the times of the write that its value began with. A time of 0 is left out. */
+export function begunWith<Op>(
+  { placedAt = 0, bornAt = 0 }: { readonly placedAt?: number | undefined; readonly bornAt?: number },
+  total: Write<Op>,
+): Write<Op> {
+  if (placedAt === 0 && bornAt === 0) return total;
   return withCausality(total, { ...(placedAt && { placedAt }), ...(bornAt && { bornAt }) });
 }
 

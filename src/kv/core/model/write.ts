@@ -93,7 +93,10 @@ export interface Write<Op> extends AcceptStamp {
    * of the put or delete with which its value began.
    */
   readonly placedAt?: number;
-  /** For a put, or a total that began with one: the key's earlier record had ended before this time. */
+  /**
+   * The key's earlier records had ended before this time. A write that creates a record has it, and so do its total and a
+   * patch that needs it (keys/record-life.ts).
+   */
   readonly bornAt?: number;
 
   // What pruning and compaction leave.

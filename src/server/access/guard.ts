@@ -4,6 +4,7 @@ import { type Done, fail } from '../../base/outcome.js';
 import { isAuthority, type Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
 import type { LinkRequest, StabilizeRequest } from '../../kv/core/messages/admin.js';
+import type { ContentRequest } from '../../kv/core/messages/attachment.js';
 import type { BundleOffer, ImportBatch, ImportReply } from '../../kv/core/messages/bundle.js';
 import { type Answering, CALL_NAMES, type CallName, partsOf, type Submission } from '../../kv/core/messages/calls.js';
 import type { ScanRequest } from '../../kv/core/messages/read.js';
@@ -96,10 +97,11 @@ class Guard {
     if (own === this.#permissions.self) return null;
     if (this.#permissions.isRevoked(own as ReplicaId)) return revoked(own);
     const isOwn = (origin: Origin): boolean => baseIdOf(replicaIdOf(origin)) === own;
+    const from = CONTENT_CALLS.has(name) ? (request as ContentRequest).from : undefined;
     const may =
       name === 'status' ||
       name === 'importBatch' ||
-      CONTENT_CALLS.has(name) ||
+      (CONTENT_CALLS.has(name) && (from === undefined || isOwn(from))) ||
       ((name === 'pull' || name === 'news') && isOwn((request as { readonly from: Origin }).from)) ||
       (name === 'link' && baseIdOf((request as LinkRequest).peer) === own) ||
       (name === 'beginImport' && (request as BundleOffer).live === true && isOwn((request as BundleOffer).from));

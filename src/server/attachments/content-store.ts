@@ -4,6 +4,7 @@ import { BLOCK_BYTES, CHUNK_BYTES, checkSize, Hasher } from '../../attachments/h
 import { type Content, isContent } from '../../attachments/reference.js';
 import { concatBytes, sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
+import type { Origin } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import type { AttachmentName, WriteAttachmentRequest } from '../../kv/core/messages/attachment.js';
 import type { Files } from './files.js';
@@ -15,19 +16,23 @@ import { FLUSH_BYTES, HASHERS_MAX } from './limits.js';
  *   ID               the content
  *   ID.sums          the digests of its chunks
  *   ID.KEY           an empty claim: the content was uploaded under that key, and may be read through it
- *   ID.KEY.unsent    an empty mark: no peer is known to have the content under that key
+ *   ID.KEY.TAG       an empty mark: the peer whose origin has that tag has the content under that key
  *   ID.corrupt       content that no longer matches its hash
  *   KEY.UPLOAD.part  an unfinished upload
  */
-const CONTENT_FILE = /^([0-9a-f]{64}-\d+)(?:\.([0-9a-f]{64}))?$/;
+const CONTENT_FILE = /^([0-9a-f]{64}-\d+)(?:\.([0-9a-f]{64})(?:\.([0-9a-f]{16}))?)?$/;
 const PART = '.part';
-const UNSENT = '.unsent';
 const DIGEST_BYTES = 32;
 const NOTHING = new Uint8Array();
 
 /** Names the claim of a key on content. */
 export function claimOf(name: AttachmentName): string {
   return `${idOf(name)}.${digestOf(name.key)}`;
+}
+
+/** Names a replica's incarnation in a file name. */
+export function tagOf(origin: Origin): string {
+  return digestOf(origin).slice(0, 16);
 }
 
 /** Stores each content once, whichever keys it was uploaded under. */
@@ -42,7 +47,8 @@ export class ContentStore {
   readonly #hashers = new Map<string, Hasher>();
   /** The last operation on each file. */
   readonly #locks = new Map<string, Promise<unknown>>();
-  readonly #unsent = new Set<string>();
+  /** The tags of the peers that have the content, by claim. */
+  readonly #holders = new Map<string, readonly string[]>();
   #isClosed = false;
   /** True once the store has had a file. */
   isUsed = false;
@@ -50,8 +56,8 @@ export class ContentStore {
   bytes = 0;
   /** The number of contents found corrupt since the start. */
   corrupt = 0;
-  /** Called when an upload completes, also if the content was already there. */
-  onStored = (_name: AttachmentName): void => undefined;
+  /** Called when an upload completes, also if the content was already there. `source` is the peer that sent it. */
+  onStored = (_name: AttachmentName, _source?: Origin): void => undefined;
 
   private constructor(files: Files, log: Log) {
     this.#files = files;
@@ -62,11 +68,11 @@ export class ContentStore {
     const store = new ContentStore(files, log);
     for (const file of await files.list()) {
       store.isUsed = true;
-      if (file.endsWith(UNSENT)) store.#unsent.add(file.slice(0, -UNSENT.length));
-      const [, id, key] = CONTENT_FILE.exec(file) ?? [];
+      const [, id, key, tag] = CONTENT_FILE.exec(file) ?? [];
       if (id === undefined) continue;
       if (key === undefined) store.#setPresent(id, true);
-      else store.#claimsOn(id).add(file);
+      else if (tag === undefined) store.#claimsOn(id).add(file);
+      else store.#holders.set(`${id}.${key}`, [...store.holdersOf(`${id}.${key}`), tag]);
     }
     return store;
   }
@@ -80,22 +86,25 @@ export class ContentStore {
     return this.#present.has(id) && this.#claims.get(id)?.has(claimOf(name)) === true;
   }
 
-  /** The claims whose content no peer is known to have. */
-  get unsent(): ReadonlySet<string> {
-    return this.#unsent;
+  /** The tags of the peers that were recorded as having the content of a claim. */
+  holdersOf(claim: string): readonly string[] {
+    return this.#holders.get(claim) ?? [];
   }
 
-  /** Records whether a peer has the content. It takes effect at once, and a failing disk only forgets it at the next start. */
-  markUnsent(name: AttachmentName, isUnsent: boolean): void {
+  /** Replaces them for content that is present. It takes effect at once, and a failing disk only forgets it at the next start. */
+  setHolders(name: AttachmentName, tags: ReadonlySet<string>): void {
     const claim = claimOf(name);
-    if (this.#unsent.has(claim) === isUnsent) return;
-    if (isUnsent) this.#unsent.add(claim);
-    else this.#unsent.delete(claim);
-    const store = (): Promise<void> =>
-      this.#unsent.has(claim)
-        ? this.#files.write(claim + UNSENT, 0, NOTHING, false)
-        : this.#files.remove(claim + UNSENT);
-    this.#locked(idOf(name), store).catch(() => undefined);
+    const changed = tags.symmetricDifference(new Set(this.holdersOf(claim)));
+    if (changed.size === 0 || this.#isClosed || !this.has(name)) return;
+
+    this.#holders.set(claim, [...tags]);
+    const store = async (): Promise<void> => {
+      for (const tag of changed) {
+        if (this.holdersOf(claim).includes(tag)) await this.#files.write(`${claim}.${tag}`, 0, NOTHING, false);
+        else await this.#files.remove(`${claim}.${tag}`);
+      }
+    };
+    this.#queued(idOf(name), store).catch(() => undefined);
   }
 
   claims(): readonly string[] {
@@ -107,11 +116,8 @@ export class ContentStore {
     return this.has(name) ? name.size : ((await this.#files.stat(partOf(name.key, idOf(name))))?.size ?? 0);
   }
 
-  /**
-   * Continues an upload, and returns the number of bytes that it has. Rejects with ERR_CONTENT_MISMATCH at its end. With
-   * `isFirstCopy`, the content comes from a user, and counts as unsent.
-   */
-  async write({ key, upload, content, offset, bytes }: WriteAttachmentRequest, isFirstCopy = false): Promise<number> {
+  /** Continues an upload, and returns the number of bytes that it has. Rejects with ERR_CONTENT_MISMATCH at its end. */
+  async write({ key, upload, content, offset, bytes, from }: WriteAttachmentRequest): Promise<number> {
     checkSize(Math.max(offset + bytes.length, content?.size ?? 0));
     const isNamed = upload === null ? content !== null : /^[0-9a-f]{32}$/.test(upload);
     if (!isNamed || (content !== null && (!isContent(content) || offset + bytes.length > content.size))) {
@@ -121,7 +127,7 @@ export class ContentStore {
     const part = partOf(key, upload ?? idOf(content as Content));
     return this.#locked(part, async () => {
       if (name !== null && this.has(name)) {
-        this.onStored(name);
+        this.onStored(name, from);
         await this.#discard(part);
         return name.size;
       }
@@ -135,7 +141,7 @@ export class ContentStore {
       }
       const isLast = name !== null && received >= name.size;
       const hasher = await this.#hashed(part, isLast ? received : received - (received % CHUNK_BYTES));
-      if (isLast) await this.#complete(part, name, hasher, isFirstCopy);
+      if (isLast) await this.#complete(part, name, hasher, from);
       return received;
     });
   }
@@ -146,12 +152,12 @@ export class ContentStore {
   }
 
   /** Claims content that is present under another key. The caller has established that it was uploaded under this one. */
-  adopt(name: AttachmentName): Promise<boolean> {
+  adopt(name: AttachmentName, source?: Origin): Promise<boolean> {
     return this.#locked(idOf(name), async () => {
       if (!this.#present.has(idOf(name))) return false;
       await this.#claim(name);
       await this.#files.flush();
-      this.onStored(name);
+      this.onStored(name, source);
       return true;
     });
   }
@@ -201,7 +207,9 @@ export class ContentStore {
       if (!isDue()) return false;
       const claims = this.#claimsOn(id);
       claims.delete(claim);
-      if (this.#unsent.delete(claim)) await this.#files.remove(claim + UNSENT);
+      const holders = this.holdersOf(claim);
+      this.#holders.delete(claim);
+      for (const tag of holders) await this.#files.remove(`${claim}.${tag}`);
       // The claim goes last, so that the next collection finds what a crash leaves.
       if (claims.size === 0) {
         this.#claims.delete(id);
@@ -224,7 +232,8 @@ export class ContentStore {
       const key = byDigest.get(file.split('.')[isUpload ? 0 : 1] ?? '');
       if (key === undefined) continue;
       if (isUpload) await this.#locked(file, async () => (isDue(key) ? this.#discard(file) : undefined));
-      else if (!file.endsWith(UNSENT)) await this.release(file, () => isDue(key));
+      else if (CONTENT_FILE.exec(file)?.[3] === undefined) await this.release(file, () => isDue(key));
+      else await this.#locked(file.slice(0, file.indexOf('.')), async () => isDue(key) && this.#files.remove(file));
     }
     await this.#files.flush();
   }
@@ -244,7 +253,7 @@ export class ContentStore {
     await Promise.all(this.#locks.values());
   }
 
-  async #complete(part: string, name: AttachmentName, hasher: Hasher, isFirstCopy: boolean): Promise<void> {
+  async #complete(part: string, name: AttachmentName, hasher: Hasher, source: Origin | undefined): Promise<void> {
     const { hash, size } = await hasher.content();
     this.#hashers.delete(part);
     if (hash !== name.hash || size !== name.size) {
@@ -255,17 +264,13 @@ export class ContentStore {
     await this.#locked(id, async () => {
       // The claim comes first, so that a crash leaves no content that collection would not find.
       await this.#claim(name);
-      if (isFirstCopy) {
-        await this.#files.write(claimOf(name) + UNSENT, 0, NOTHING, false);
-        this.#unsent.add(claimOf(name));
-      }
       // Present content is replaced too: unlike that, these bytes have just been verified.
       await this.#files.write(`${id}.sums`, 0, concatBytes(hasher.digests), true);
       await this.#files.write(part, size, NOTHING, true);
       await this.#files.rename(part, id);
       await this.#files.flush();
       this.#setPresent(id, true);
-      this.onStored(name);
+      this.onStored(name, source);
       await this.#files.remove(`${id}.corrupt`);
     });
   }
@@ -313,11 +318,13 @@ export class ContentStore {
     this.bytes += (isPresent ? 1 : -1) * Number(id.slice(id.indexOf('-') + 1));
   }
 
-  /** Runs `work` after all earlier work on the file. */
+  /** Runs `work` after all earlier work on the file, unless the store has closed by then. */
   #locked<T>(file: string, work: () => Promise<T>): Promise<T> {
-    const result = Promise.resolve(this.#locks.get(file)).then(() =>
-      this.#isClosed ? Promise.reject(closed()) : work(),
-    );
+    return this.#queued(file, () => (this.#isClosed ? Promise.reject(closed()) : work()));
+  }
+
+  #queued<T>(file: string, work: () => Promise<T>): Promise<T> {
+    const result = Promise.resolve(this.#locks.get(file)).then(work);
     const unlock = (): void => void (this.#locks.get(file) === last && this.#locks.delete(file));
     const last: Promise<void> = result.then(unlock, unlock);
     this.#locks.set(file, last);

@@ -19,11 +19,14 @@ export const HASHERS_MAX = 256;
 /** The number of missing attachments that a replica tracks. The next collection finds any others. */
 export const WANTED_MAX = 100_000;
 
-/** The number of missing attachments in one reply. */
+/** The number of missing attachments in one reply, and of the questions about unsent ones that are in flight. */
 export const MISSING_PAGE = 64;
 
 /** The number of unsent or missing attachments whose references a status looks up. */
 export const EXAMINED_MAX = 1_000;
+
+/** The number of peers that are recorded as having some content. With two, the loss of one needs no questions. */
+export const HOLDERS_MAX = 2;
 
 /** Unsent content has a notice once it has waited this long. */
 export const UNSENT_MS = 25_000;

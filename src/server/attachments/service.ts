@@ -4,7 +4,7 @@ import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { BLOCK_BYTES } from '../../attachments/hashing.js';
 import { isContent } from '../../attachments/reference.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
-import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import { plural } from '../../base/printable.js';
 import { KeyArchive } from '../../kv/core/bases/archive.js';
@@ -63,9 +63,12 @@ export class AttachmentService {
   readonly #collector: Collector;
   readonly #closing = new AbortController();
   #timer: NodeJS.Timeout;
-  #pass: Promise<void> | null = null;
-  /** True once the keys have been searched for references. Later ones are noted as they are stored. */
-  #isSearched: boolean;
+  /** The last of the passes, which run one at a time. */
+  #pass: Promise<void> = Promise.resolve();
+  /** The number of events that called for a search of the keys: the start, and each loss of a last holder. */
+  #searchesDue = 1;
+  /** The number of them that preceded the last complete search. */
+  #searchesDone: number;
 
   readonly calls: Answering<KvOperation, Uint8Array, AttachmentCallName> = {
     writeAttachment: this.#unlessPaused((request, done) => settle(this.#write(request), done)),
@@ -79,11 +82,15 @@ export class AttachmentService {
     this.#parts = parts;
     this.store = store;
     this.#keys = new KeyArchive(storage, kvMachine);
-    this.#unsent = new UnsentContent(store, parts.steady, (name) => this.isReferenced(name));
+    this.#unsent = new UnsentContent({
+      ...parts,
+      isReferenced: (name) => this.isReferenced(name),
+      members: () => otherMembers(driver),
+      onLoss: (isExposed) => this.#lost(isExposed),
+    });
     this.#replicator = new Replicator({
       ...parts,
       unsent: this.#unsent,
-      hasOnePeer: () => this.#awaitedPeers === 1,
       peers: () => reachablePeers(driver),
       origin: () => driver.feeds.core.origin,
     });
@@ -95,7 +102,8 @@ export class AttachmentService {
       onFound: (name) => this.#replicator.want(name),
       signal: this.#closing.signal,
     });
-    store.onStored = (name) => {
+    store.onStored = (name, source) => {
+      if (source !== undefined) this.#unsent.confirmed(name, source);
       this.#collector.touch(name);
       this.#replicator.stored(name);
     };
@@ -106,7 +114,7 @@ export class AttachmentService {
         this.#replicator.want(name);
       }
     };
-    this.#isSearched = storage.keyCount === 0 && storage.size === 0;
+    this.#searchesDone = storage.keyCount === 0 && storage.size === 0 ? 1 : 0;
     // The first search only resumes replication. A client may be about to refer to content that it has uploaded.
     const firstMs = Math.min(graceMs / 2, FIRST_COLLECT_MS_MAX);
     this.#timer = store.isUsed ? this.#later(0, false, firstMs) : this.#later(firstMs, true);
@@ -131,12 +139,12 @@ export class AttachmentService {
   unsent(): { readonly count: number; readonly notice: string | null } {
     const { driver } = this.#parts;
     if (this.#awaitedPeers === 0 && driver.feeds.core.membership.alone) return { count: 0, notice: null };
-    // The keys of the marks are not known before the first search.
-    if (!this.#isSearched) return { count: this.store.unsent.size, notice: null };
 
+    this.#unsent.noteMembers();
     const { count, waitedMs } = this.#unsent.measure();
-    const notice = `no other replica has the content of ${plural(count, 'attachment')} yet. Keep this replica running and linked until that is uploaded`;
-    return { count, notice: waitedMs < UNSENT_MS ? null : notice };
+    const notice = `no other replica is known to have the content of ${plural(count, 'attachment')}. Keep this replica running and linked until that is uploaded`;
+    // Only a search tells which claims have a reference.
+    return { count: this.#isSearched ? count : this.#unsent.countMax, notice: waitedMs < UNSENT_MS ? null : notice };
   }
 
   /** The notice for content that does not replicate to this replica. It is due long before the disk is full for keys. */
@@ -146,10 +154,10 @@ export class AttachmentService {
     return `its disk has no room for the content of ${plural(count, 'attachment')}, because ${RESERVE_BYTES / 2 ** 20} MiB are reserved for other writes. Free some space; replication then resumes automatically`;
   }
 
-  /** The replicas that wrote the references of missing content. Each may have the only copy. */
+  /** The replicas that wrote the references of missing content, or have offered it. Each may have the only copy. */
   awaitedFrom(): readonly ReplicaId[] {
     const writers = this.#replicator.list(0, EXAMINED_MAX).flatMap((name) => this.#writerOf(name) ?? []);
-    return [...new Set(writers.map(replicaIdOf))];
+    return [...new Set([...writers, ...this.#replicator.offerers].map(replicaIdOf))];
   }
 
   #writerOf(name: messages.AttachmentName): Origin | undefined {
@@ -165,8 +173,8 @@ export class AttachmentService {
   }
 
   /**
-   * A replica that reaches no peer cannot ask whether they have its unsent content. It lists that as missing, and a peer
-   * that has it then begins an upload, which ends with the first piece.
+   * This replica cannot reach the caller, and so cannot ask whether that has its unsent content. It lists that as missing,
+   * and a caller that has it then begins an upload, which ends with the first piece.
    */
   async #missing({ skip, from }: messages.MissingAttachmentsRequest): Promise<messages.MissingAttachmentsReply> {
     const missing = this.#replicator.list(skip);
@@ -174,7 +182,7 @@ export class AttachmentService {
     // A refusal is shorter than the list, and than the piece that would follow it.
     const [smallest] = missing.toSorted((a, b) => a.size - b.size);
     if (smallest !== undefined) await this.store.checkRoom(smallest);
-    if (reachablePeers(this.#parts.driver).length > 0) return { missing };
+    if (!this.#unsent.isMember(from)) return { missing };
     return { missing: [...missing, ...this.#unsent.next(Math.max(MISSING_PAGE - 1 - missing.length, 0))] };
   }
 
@@ -198,6 +206,19 @@ export class AttachmentService {
     await Promise.all([this.store.close(), this.#replicator.close(), this.#pass]);
   }
 
+  /** True if no search of the keys is due. References that arrive later are noted as they are stored. */
+  get #isSearched(): boolean {
+    return this.#searchesDone === this.#searchesDue;
+  }
+
+  /** Handles the loss of a member. A peer that cannot reach this replica learns of its copies only from the pushes. */
+  #lost(isExposed: boolean): void {
+    if (this.store.count > 0) this.#replicator.askAgain();
+    if (!isExposed) return;
+    this.#searchesDue += 1;
+    this.#pass = this.#pass.then(() => (this.#isSearched ? undefined : this.#run(false)));
+  }
+
   /** True if the replica is known to have neither content nor references. */
   get #isUnused(): boolean {
     return this.#isSearched && !this.store.isUsed && this.#replicator.missing === 0;
@@ -209,18 +230,20 @@ export class AttachmentService {
     nextMs = Math.min(this.#parts.graceMs / 2, COLLECT_MS_MAX),
   ): NodeJS.Timeout {
     return setTimeout(() => {
-      this.#pass = this.#run(collects).then(() => {
+      this.#pass = this.#pass.then(async () => {
+        await this.#run(collects);
         if (!this.#closing.signal.aborted) this.#timer = this.#later(nextMs, true);
       });
     }, delayMs).unref();
   }
 
   async #run(collects: boolean): Promise<void> {
-    if (this.#isUnused) return;
+    if (this.#isUnused || this.#closing.signal.aborted) return;
     try {
+      const due = this.#searchesDue;
       const forget = this.#replicator.forgetting();
       const referenced = await this.#collector.search();
-      this.#isSearched = true;
+      this.#searchesDone = due;
       forget(referenced);
       if (collects) await this.#collector.collect(referenced);
     } catch (thrown) {
@@ -245,13 +268,25 @@ export class AttachmentService {
 
   /** A peer pushes one piece at a time, so a late reply keeps it within the limit of its link. */
   async #write(request: messages.WriteAttachmentRequest): Promise<messages.WriteAttachmentReply> {
-    const { key, content, from } = request;
-    const received = await this.store.write(request, from === undefined);
-    if (from !== undefined && content !== null) this.#unsent.confirmed({ ...content, key });
+    const received = await this.#received(request);
     const limit = this.#contactOf(request)?.limit;
     await untilPaid(limit, this.#parts.timers, () => this.#closing.signal.aborted);
     const bytesMax = limit?.bytesIn(LIMITED_PIECE_MS) ?? BLOCK_BYTES;
     return bytesMax < BLOCK_BYTES ? { received, bytesMax } : { received };
+  }
+
+  /** Stores a piece. With an empty last one, a peer says that it has the content, and asks whether this replica has it too. */
+  async #received(request: messages.WriteAttachmentRequest): Promise<number> {
+    const { key, content, offset, bytes, from } = request;
+    if (from !== undefined && content?.size === offset && bytes.length === 0) {
+      const name = { ...content, key };
+      if (this.store.has(name)) {
+        this.#unsent.confirmed(name, from);
+        return name.size;
+      }
+      this.#replicator.offered(name, from);
+    }
+    return this.store.write(request);
   }
 
   async #read({
@@ -265,7 +300,7 @@ export class AttachmentService {
     this.#collector.touch(name);
     const bytes = await this.store.read(name, offset, bytesMax);
     if (bytes !== null && from !== undefined && offset < name.size) {
-      if (this.#awaitedPeers === 1) this.#unsent.lacked(name);
+      this.#unsent.lacked(name, from);
       if (offset + bytes.length >= name.size) this.#replicator.served();
     }
     if (bytes !== null) return { bytes, received: name.size };
@@ -307,6 +342,12 @@ function refers(write: Parameters<typeof nameIn>[0], { key, hash, size }: messag
   return name?.hash === hash && name.size === size;
 }
 
+/** The members that can be relied on for a copy. A revoked replica may have been stolen. */
+function otherMembers(driver: Driver): readonly Origin[] {
+  const { membership, origin } = driver.feeds.core;
+  return membership.view().filter((member) => member !== origin && !driver.isRevoked(replicaIdOf(member)));
+}
+
 function reachablePeers(driver: Driver): readonly ReachablePeer[] {
   return [...(driver.peers as Set<ReplicaId>)].flatMap((id) => {
     const link = driver.linkTo(id);
@@ -314,6 +355,7 @@ function reachablePeers(driver: Driver): readonly ReachablePeer[] {
       ? [
           {
             id,
+            origin: originOf(id, driver.feeds.core.membership.latestOf(id)),
             address: link.address,
             needsPushes: link.contact.oneWay === 'out',
             isCovered: link.isCovered,

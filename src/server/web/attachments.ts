@@ -145,7 +145,7 @@ async function receivePiece({ attachments }: Host, call: WebCall, key: string): 
   // All bytes may have arrived before a crash that kept them from being verified. The next piece completes them.
   const known = async (): Promise<number> =>
     store.has(name) ? name.size : Math.min(await store.received(name), name.size - 1);
-  const received = await (asks ? known() : store.write({ key, upload: null, content: name, offset, bytes }, true));
+  const received = await (asks ? known() : store.write({ key, upload: null, content: name, offset, bytes }));
   const mayAsk = bytes.length === 0;
   const replicated = received >= name.size && (!hasPeers || (mayAsk && (await attachments.isAtPeer(name))));
   sendJson(call.response, 200, { received, replicated });

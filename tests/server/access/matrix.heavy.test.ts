@@ -43,6 +43,8 @@ const range = (name) => ({ range: { from: name, before: endOfPrefix(name) }, aft
 const keyed = (key) => ({ key });
 const prefixed = (prefix) => ({ prefix });
 const ownOrigin = (_, { caller }) => ({ from: originOf(caller, 1) });
+/** A user who transfers content names no origin. */
+const originIfAny = ({ caller }) => ({ from: REPLICAS.includes(caller) ? originOf(caller, 1) : undefined });
 const spaceOf = (path) => (path.startsWith('/') ? 'tree' : 'keys');
 const removalOf = (path) => ({
   kind: 'change',
@@ -76,9 +78,12 @@ const ROWS = {
   undo: { keys: WRITERS, with: (prefix) => ({ prefix, dryRun: false }) },
   keepHistory: { admits: ADMINS },
   conflicts: { keys: READERS, with: prefixed },
-  writeAttachment: { keys: `${WRITERS} ${PEERS}`, with: keyed },
-  readAttachment: { keys: `${READERS} ${PEERS}`, with: (key) => ({ name: { key, hash: '0'.repeat(64), size: 1 } }) },
-  missingAttachments: { admits: `carrier ${PEERS}` },
+  writeAttachment: { keys: `${WRITERS} ${PEERS}`, with: (key, who) => ({ ...keyed(key), ...originIfAny(who) }) },
+  readAttachment: {
+    keys: `${READERS} ${PEERS}`,
+    with: (key, who) => ({ name: { key, hash: '0'.repeat(64), size: 1 }, ...originIfAny(who) }),
+  },
+  missingAttachments: { admits: `carrier ${PEERS}`, with: ownOrigin },
   checkAttachments: { admits: 'admin' },
   confirmDrop: {
     keys: READERS,

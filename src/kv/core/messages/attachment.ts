@@ -17,7 +17,7 @@ export interface ContentRequest {
   readonly caller?: ReplicaId | undefined;
 }
 
-/** Continues an upload. The upload completes, durably, when the replica has all bytes of `content`. */
+/** Continues an upload. The upload completes, durably, when the replica has all bytes of `content`. A replica sends only content that it has whole. */
 export interface WriteAttachmentRequest extends ContentRequest {
   readonly key: string;
   /** A random name for an upload whose hash is unknown at its start; null: the upload is named by `content`. */

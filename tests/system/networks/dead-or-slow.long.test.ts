@@ -132,7 +132,9 @@ describe.skipIf(!hasWorld).each(Object.keys(TRANSFERS).filter((name) => !name.en
     const { world, arrived } = await transfer(name, 2_500, '256kbit', '30s');
     await world.office.serve(program('sink'));
     await expect.poll(arrived, PATIENCE).toBeGreaterThan(100);
-    const before = await world.openConnections();
+    const open = await world.openConnections();
+    // Notices may pass a download on a second connection, which closes when it is idle.
+    const before = name === 'a download' ? open.slice(0, 1) : open;
     for (let round = 0; round < 3; round++) {
       await world.till.run(program('burst', { host: OFFICE, bytes: 245_000 }));
       expect(Number(await world.till.run(program('roundTrip', { host: OFFICE })))).toBeGreaterThan(6_000);

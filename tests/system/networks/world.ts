@@ -110,8 +110,10 @@ export class World {
 
   /** The till's ends of its open connections to the office's servers. */
   async openConnections() {
-    const lines = await this.till.run(`ss -Htn state established dst ${OFFICE}`);
-    return lines.split('\n').map((line) => line.trim().split(/\s+/)[2]);
+    const lines = await this.till.run(`ss -HtniO state established dst ${OFFICE}`);
+    const received = (line) => Number(/bytes_received:(\d+)/.exec(line)?.[1] ?? 0);
+    const busiestFirst = lines.split('\n').toSorted((a, b) => received(b) - received(a));
+    return busiestFirst.map((line) => line.trim().split(/\s+/)[2]);
   }
 
   startDepot(more = '') {

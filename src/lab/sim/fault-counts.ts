@@ -3,6 +3,7 @@ type Counts = Readonly<Record<string, number>>;
 /** The kinds that count each message that a fault of the network has lost, delayed or repeated. */
 const OF_MESSAGES: ReadonlySet<string> = new Set([
   'clog',
+  'delay',
   'cut',
   'duplication',
   'loss',

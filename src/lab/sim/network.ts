@@ -198,6 +198,7 @@ export class Network<Service, Connection> {
     const { now } = this.scheduler;
     let at = now + delayMs[0] + this.#random.below(delayMs[1] - delayMs[0] + 1) + (wire.pace?.delayMs ?? 0);
     at += wire.latencyMs;
+    if (delayMs[1] > CALM.delayMs[1]) this.recorder.fault('delay');
     if (this.#happens(reordering)) {
       this.recorder.fault('reordering');
       at += 1 + this.#random.below(LATE_MS_MAX);

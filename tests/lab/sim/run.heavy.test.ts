@@ -85,7 +85,7 @@ const EFFECTS: Readonly<Record<FaultName, readonly string[]>> = {
   loss: ['loss'],
   duplication: ['duplication'],
   reordering: ['reordering'],
-  delay: ['ERR_TIMEOUT'],
+  delay: ['delay'],
   clog: ['clog'],
   'partition-symmetric': ['cut', 'ERR_TIMEOUT'],
   'partition-asymmetric': ['cut', 'ERR_TIMEOUT'],

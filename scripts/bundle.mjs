@@ -129,14 +129,16 @@ function loadLate({ onResolve, onLoad }) {
     };`;
     const functions = names.map((name) => {
       // Node's TLS module lacks a function if a certificate has loaded part of it first.
-      const real = `(${name === 'X509Certificate' ? "require('node:tls'), " : ''}require('${path}').${name})`;
+      const real = `(${name === 'X509Certificate' ? "require('node:tls'), " : ''}load().${name})`;
       return /^[A-Z]/.test(name)
         ? `export const ${name} = /* @__PURE__ */ lateClass(() => ${real});`
         : `export function ${name}(...args) { return ${real}(...args); }`;
     });
     // A list of all functions would make the bundle depend on the Node.js that builds it.
-    const whole = `export default /* @__PURE__ */ new Proxy({}, { get: (_, name) => require('${path}')[name] });`;
-    return { contents: [lateClass, ...functions, whole].join('\n') };
+    const whole = `export default /* @__PURE__ */ new Proxy({}, { get: (_, name) => load()[name] });`;
+    // Each flush calls `crc32`, and `require` would resolve the module's name each time.
+    const load = `let loaded; const load = () => (loaded ??= require('${path}'));`;
+    return { contents: [load, lateClass, ...functions, whole].join('\n') };
   });
 }
 

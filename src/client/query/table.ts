@@ -133,7 +133,7 @@ export class Table {
     this.error = null;
     this.#next = this.extent.from;
     this.#unseen = new Set(this.#items.keys());
-    // No result is read until the table has loaded, so these keys can be counted anew.
+    // No result is read until the table has loaded, so these keys can be counted again.
     if (this.#counted.splice(0).length > 0) this.version += 1;
   }
 

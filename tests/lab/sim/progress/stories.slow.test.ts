@@ -39,5 +39,5 @@ describe('sync under faults that never end', () => {
         'snapshots-resumed-after-restart',
       ]),
     );
-  }, 120_000);
+  });
 });

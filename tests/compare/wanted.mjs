@@ -33,12 +33,12 @@ export const WANTED = [
     diverges: true,
   },
   {
-    changelog: 'A patch no longer brings a removed record back as a fragment',
+    changelog: 'no longer revives a removed record as a fragment',
     matches: (it) => hasPair(it, (first) => isRemoval(first) || first.options?.ttlMs !== undefined, isPatch),
     diverges: true,
   },
   {
-    changelog: "A session's patch that revives a deleted record is listed",
+    changelog: "A session's `merge` that does is listed",
     matches: (it) =>
       it.aspect === 'conflicts' &&
       it.now.length > it.before.length &&

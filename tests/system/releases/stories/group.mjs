@@ -93,13 +93,15 @@ export const GROUP = {
       assert.match((await till.attempt('put price 9')).stderr, /ERR_DENIED/);
       await till.run('put till/sale tea --replicated 2');
       assert.equal(await asUser(shop, 'ann', till, 'get till/sale'), 'tea');
-      // The command issues itself a short-lived certificate, which OpenSSL checks against the real clock.
-      const { offsetMs } = shop;
+
+      // The command issues itself a short-lived certificate. OpenSSL checks that against the real clock, and the replica
+      // against its own, so the two must agree.
+      await Promise.all([depot.stop(), till.stop()]);
       shop.offsetMs = 0;
-      const removed = depot.run(`user remove ann ${CA}`);
-      shop.offsetMs = offsetMs;
-      await removed;
-      await eventually(async () => assert.match(await asUser(shop, 'ann', till, 'get price'), /^ERR_/));
+      const today = { depot: await shop.start('depot', MEMBER, AS_ROOT), till: await shop.start('till', '', AS_ROOT) };
+      assert.equal(await asUser(shop, 'ann', today.till, 'get till/sale'), 'tea');
+      await today.depot.run(`user remove ann ${CA}`);
+      await eventually(async () => assert.match(await asUser(shop, 'ann', today.till, 'get price'), /^ERR_/));
     },
 
     async 'the member is moved and upgraded in one step'(shop) {

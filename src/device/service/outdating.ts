@@ -6,7 +6,7 @@ import { objectIn, patchBetween, patchWith, withFieldsOf } from '../../kv/machin
 import { type Form, fittedPatch } from '../../kv/machine/json-forms.js';
 import { checkOperation, type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
-import { dismissed, PATCH_EXISTING } from '../../kv/machine/kv-conflicts.js';
+import { dismissed, needsRecord, PATCH_EXISTING } from '../../kv/machine/kv-conflicts.js';
 import { digestAt, documentFor, editOf, NO_PARENT } from '../../kv/machine/kv-edits.js';
 import { fitOfForm } from '../../kv/machine/kv-fitting.js';
 import { outdated } from '../../kv/machine/kv-outdated.js';
@@ -147,8 +147,8 @@ function verdictOnEdit(
   const saw = arrival.batch.saw.times.get(key) ?? 0;
   const end = operation.kind === 'merge' && !isPut ? unseen.endAfter(saw) : null;
   // A patch that names all fields of its record, and was made after that ended, is meant for whichever record there is.
-  const needsRecord = partial.includes('') || (operation.kind === 'merge' && operation.procedure === PATCH_EXISTING);
-  const hasEnded = end !== null && (end > made || (saw > 0 && needsRecord));
+  const cannotCreate = partial.includes('') || needsRecord(operation);
+  const hasEnded = end !== null && (end > made || (saw > 0 && cannotCreate));
   const fates = new Map(written.map((it) => [it, unseen.of(operation, it.field, it.had)]));
   const fateOf = (it: Written): FieldFate => fates.get(it) as FieldFate;
   const final = unseen.lastMadeByOthers > made ? documentOf(operation, arrival.finalPutOn(key)) : undefined;

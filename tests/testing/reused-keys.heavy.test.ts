@@ -94,7 +94,7 @@ describe.each(SETTINGS)('records that are created by $by, and waits of $waitMs m
     expect((await agreed())[0]).toEqual({ guest: 'Lou', nights: 2, paid: false });
   });
 
-  test("so does that of the shop's device, which is told", async () => {
+  test("a save at the shop's device also fails, and appears in its problems", async () => {
     const { atOffice, till, settle, agreed } = await withKim();
     await atOffice.delete('12');
     await create(atOffice, { guest: 'Lou' });

@@ -25,7 +25,7 @@ export class ServerClock {
   #origin: number | null = null;
   /** The last step, if it was taken for a sleep; else 0. */
   #slept = 0;
-  /** Clock readings from this one on were taken in this run, and after the last step of the clock. */
+  /** The earliest wall-clock time that is known to follow both this instance's start and the last clock step. */
   #unbrokenFrom = Number.POSITIVE_INFINITY;
 
   constructor(parts: ServerClockParts) {

@@ -37,8 +37,8 @@ test('seed 61070061 ends with a tombstone that is not freed yet', async () => {
   expect(await violatedBy('--seed 61070061 --replicas 3 --clients 4 --hours 0.05 --think 5000')).toEqual(['deletes']);
 });
 
-// A device's storage is copied. The original's patch loses to a delete, and its device is told. The copy then sets the same
-// field. Both have one device ID, so the patch counts as a draft of the copy's, and leaves the lists of conflicts.
+// A device's storage is copied. The original's patch loses to a delete, and appears in its `problems`. The copy then sets
+// the same field. Both have one device ID, so the patch counts as a draft of the copy's, and leaves the lists of conflicts.
 test("seed 190109289 takes a copied device's lost patch for a draft", async () => {
   const options = '--seed 190109289 --devices 3 --replicas 3 --clients 1 --hours 0.025';
   expect(await violatedBy(options)).toEqual(['device-conflicts']);

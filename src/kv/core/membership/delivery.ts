@@ -54,7 +54,7 @@ export class Delivery {
 
   /**
    * Forgets the earlier claims, because a peer that made them may be gone. `vector` is what the remaining peers have. The
-   * writes of a retired replica count as this one's, because this one may have their only copy.
+   * writes of a retired replica count as local writes, because the local log may have their only copy.
    */
   recount(vector: VersionVector, isRetired: (origin: Origin) => boolean): void {
     const own = [...this.#seen.entries()].filter(([origin]) => isSameReplica(origin, this.#self) || isRetired(origin));

@@ -1,5 +1,6 @@
 import { bytesOf } from '../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
+import { sighted } from '../base/read-times.js';
 import { keyRangeOf } from '../client/query/order.js';
 import { QueryableCollection } from '../client/query/queryable.js';
 import { checkOptions, type OptionNames } from '../client/session/call-options.js';
@@ -64,7 +65,7 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
     checkOptions(options, GET_OPTIONS, 'get');
     const full = fullKey(this.prefix, key);
     const [shown] = await readView(this.#core, options, (view) => view.getMany([full], options.partial));
-    return shown && decodeValue(this.#codec, full, shown.value);
+    return shown && this.#valueOf(shown);
   }
 
   async getMany(keys: readonly string[], options: DeviceReadOptions = {}): Promise<ReadonlyMap<string, V>> {
@@ -174,9 +175,13 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
   }
 
   #entries(shown: readonly Shown[], options: DeviceReadOptions): DeviceEntry<V>[] {
-    return this.#decoded(shown, options, ({ key, value, isPending }) => {
-      return { key: key.slice(this.prefix.length), value: decodeValue(this.#codec, key, value), pending: isPending };
+    return this.#decoded(shown, options, (it) => {
+      return { key: it.key.slice(this.prefix.length), value: this.#valueOf(it), pending: it.isPending };
     });
+  }
+
+  #valueOf({ key, value, changedAt }: Shown): V {
+    return sighted(decodeValue(this.#codec, key, value), { key, changedAt });
   }
 
   /** Skips the items that the codec cannot read, and reports them. */

@@ -109,12 +109,13 @@ export class ReplicaSource implements Source {
     const { claimed } = this.#feeds.core.reader;
     const storedOf = (key: string, entry: KeyEntry<KvOperation>): Stored | null => {
       if (isReservedKey(key)) return null;
-      if (entry === LASTING) return { key, value: NO_VALUE, isPending: false, expiresAt: null };
+      if (entry === LASTING) return { key, value: NO_VALUE, isPending: false, expiresAt: null, changedAt: 0 };
       if (claimed.hasUnclaimed(key, entry)) unclaimed.push(key);
       const found = claimed.read(key, entry, now);
       if (found === null) return null;
       if (isRefused(found)) throw BaristaError.of(found.code, found.message);
-      return { key, value: found.value, isPending: false, expiresAt: found.expiresAt };
+      const { value, expiresAt, stamp } = found;
+      return { key, value, isPending: false, expiresAt, changedAt: stamp.acceptTime };
     };
     return {
       // Values expire by the time of day, which the machine's clock may not show.

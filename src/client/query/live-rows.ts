@@ -1,4 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
+import { sighted } from '../../base/read-times.js';
 import type { Row } from './api.js';
 import { keyOf } from './order.js';
 import type { State, Stored } from './source.js';
@@ -81,10 +82,12 @@ export class LiveRows<V> {
     return rows;
   }
 
-  #rowOf({ key, value, isPending: pending }: Stored): Row<V> | BaristaError {
+  #rowOf(stored: Stored): Row<V> | BaristaError {
+    const { key, value, isPending: pending } = stored;
     const known = this.#decoded.get(value) ?? this.#decode(key, value, pending);
     const row = known instanceof BaristaError || known.pending === pending ? known : { ...known, pending };
     this.#decoded.set(value, row);
+    if (!(row instanceof BaristaError)) sighted(row.value, stored);
     return row;
   }
 }

@@ -1,4 +1,5 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
+import { sighted } from '../../base/read-times.js';
 import type { Cancel } from '../../base/time.js';
 import { onAbort } from '../on-abort.js';
 import { checkOptions, type OptionNames } from '../session/call-options.js';
@@ -26,7 +27,7 @@ import { LiveRows } from './live-rows.js';
 import { type Follow, liveStore } from './live-store.js';
 import { keyRangeOf, listingOf, rankOf, type Selector, selectorOf } from './order.js';
 import type { Queries } from './queries.js';
-import type { Extent, State, Stored } from './source.js';
+import type { Extent, State } from './source.js';
 import { type Ordering, Table, UNORDERED } from './table.js';
 
 /** The most invalid entries that one result warns about. */
@@ -215,12 +216,13 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
     // The end of a pending write changes the row, but not its value.
     const decoded = new WeakMap<Uint8Array, Row<V> | BaristaError>();
     const compute: Compute<V | Absent> = (state, invalid) => {
-      const [{ value } = {}] = table.entries(table.runs.flat(), state, []) as Partial<Stored>[];
-      if (value === undefined) return this.absent;
+      const [stored] = table.entries(table.runs.flat(), state, []);
+      if (stored === undefined) return this.absent;
+      const { value } = stored;
       const row = decoded.get(value) ?? this.#decode(key, value, false);
       decoded.set(value, row);
       if (row instanceof BaristaError) invalid.push([key, row]);
-      return (row as Row<V>).value;
+      return sighted((row as Row<V>).value, stored);
     };
     return this.#follow({ table, owns: true, query: { onInvalid: 'fail', partial } }, compute, Object.is);
   }

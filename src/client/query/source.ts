@@ -1,4 +1,5 @@
 import type { BaristaError } from '../../base/errors.js';
+import type { Sighting } from '../../base/read-times.js';
 import type { Cancel } from '../../base/time.js';
 
 /** Keys from `from` on and before `before`; null where there is no bound. */
@@ -9,8 +10,7 @@ export interface Range {
 
 export const NO_VALUE = new Uint8Array(0);
 
-export interface Stored {
-  readonly key: string;
+export interface Stored extends Sighting {
   readonly value: Uint8Array;
   readonly isPending: boolean;
   /** When the value expires, by the clock of `State.now`; null if it never does. */

@@ -14,6 +14,8 @@ const TOUCHED_MAX = 1_024;
 
 /** Its `value` is a copy of its own, and the same object until the bytes change. */
 interface Item extends Stored {
+  /** A change that leaves the bytes as they were makes no new item. */
+  changedAt: Stored['changedAt'];
   /** Its positions in the table's order; none if it is left out. */
   readonly listings: readonly string[];
 }
@@ -213,15 +215,16 @@ export class Table {
     }
     const isCounted = this.#isCounted;
     for (const stored of present) {
-      const { key, expiresAt } = stored;
+      const { key, expiresAt, changedAt } = stored;
       const isPending = stored.isPending && !isCounted;
       const old = this.#items.get(key);
       const kept = isCounted || sameBytes(old?.value, stored.value) ? old : undefined;
+      if (kept !== undefined) kept.changedAt = changedAt;
       if (kept?.isPending === isPending && kept.expiresAt === expiresAt) continue;
       if (old !== undefined) removed.push(old);
       if (old !== kept) this.invalid.delete(key);
       const value = kept?.value ?? (isCounted ? NO_VALUE : new Uint8Array(stored.value));
-      const item = { key, value, isPending, expiresAt, listings: kept?.listings ?? this.#list(stored) };
+      const item = { key, value, isPending, expiresAt, changedAt, listings: kept?.listings ?? this.#list(stored) };
       this.#items.set(key, item);
       added.push(item);
     }

@@ -98,11 +98,16 @@ async function resultOf(
  * Adds its form to a patch, and asks the replica to report any other value than the one that was `read`. A replica drops the
  * form while a member could not read it, so the patch is also fitted to that value here.
  */
-function withForm(patch: KvOperation, { form }: SavedForm, read: Seen): KvOperation {
+function withForm(patch: KvOperation, { form, opened }: SavedForm, read: Seen): KvOperation {
   if (patch.kind !== 'merge') return patch;
   const value = fittedPatch(patch.value, form, read ?? undefined);
   const fit = fitOfForm(value, form);
-  const plain = { ...patch, value, ...(read !== null && { read: read === undefined ? 0 : digestOf(read) }) };
+  const plain = {
+    ...patch,
+    value,
+    ...(read !== null && { read: read === undefined ? 0 : digestOf(read) }),
+    ...(opened.changedAt > 0 && { formTime: opened.changedAt }),
+  };
   return fit !== undefined && checkOperation({ ...plain, fit }) === null ? { ...plain, fit } : plain;
 }
 
@@ -121,9 +126,8 @@ export function noteOverwritten(patch: KvOperation, record: Seen): void {
   const saved = SAVED_FORMS.get(patch);
   if (saved === undefined || patch.kind !== 'merge' || !record) return;
   // Usually nobody has changed the record since its form opened.
-  if (textOf(record) === saved.opened.json) return void OVERWRITTEN.delete(patch);
-  const current = objectIn(record);
-  if (current === undefined) return;
+  const current = textOf(record) === saved.opened.json ? undefined : objectIn(record);
+  if (current === undefined) return void OVERWRITTEN.delete(patch);
   const paths = overwrittenSince(saved.opened, fieldsIn(fittedPatch(patch.value, saved.form, record)), record);
   if (paths.length > 0) OVERWRITTEN.set(patch, bytesOf(valuesAt(current, paths)));
   else OVERWRITTEN.delete(patch);

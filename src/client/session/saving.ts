@@ -1,6 +1,7 @@
 import { bytesOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { pointerOf } from '../../base/fields.js';
+import { sighted, sightingOf, timeOf } from '../../base/read-times.js';
 import { objectIn } from '../../kv/machine/json-fields.js';
 import { FORM_FIELDS_MAX, formPatch } from '../../kv/machine/json-forms.js';
 import { PATCH_CREATING, PATCH_EXISTING } from '../../kv/machine/kv-conflicts.js';
@@ -34,6 +35,9 @@ export function savePart<V>(
   const edited = objectTextOf(codec, 'edited', values.edited);
   const form = whole.length === 0 ? { edited } : { edited, whole };
   const patch = isNew ? edited : formPatch(opened, form, always);
+  // A form that stays open may go on from the value that it has saved.
+  const sighting = isNew ? undefined : sightingOf(Object(values.opened), key);
+  if (sighting !== undefined && !sightingOf(Object(values.edited), key)) sighted(values.edited, sighting);
   if (patch === undefined) return withPartCodec(codec, { kind: 'save', key, patch: null });
 
   const merge = {
@@ -42,7 +46,11 @@ export function savePart<V>(
     value: codecOfFields(codec).decode(bytesOf(patch)),
     procedure: isNew ? PATCH_CREATING : PATCH_EXISTING,
     [SAVED_FORM]: {
-      opened: { json: opened, reopened: (record) => textThrough(codec, record) },
+      opened: {
+        json: opened,
+        changedAt: sighting ? timeOf(sighting) : 0,
+        reopened: (record) => textThrough(codec, record),
+      },
       form,
     } satisfies SavedForm,
   };

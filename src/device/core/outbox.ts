@@ -187,8 +187,9 @@ export class Outbox {
         this.pendingLength -= length;
         for (const [key] of parts) keys.add(key);
       }
+      const time = meta.cursor?.seen.reduce((latest, [, it]) => Math.max(latest, it), 0) ?? 0;
       for (const key of keys) {
-        this.pendingOn.settle(key, settled);
+        this.pendingOn.settle(key, settled, time);
         changed.add(key);
       }
     }

@@ -64,7 +64,11 @@ export function described(store: Store, view: View, key: string, part: PendingPa
   if (wire.form === undefined) return describedPatch(wire, state, shownBefore());
   const record = view.valueBefore(key, number);
   const value = toData(fittedPatch(fromData(wire.value), wire.form, record)) as string;
-  return describedSave({ ...wire, value }, state, record, entry && opened);
+  const save = describedSave({ ...wire, value }, state, record, entry && opened);
+  // A server knows which record the device's state has. It needs the time only if the form may show an earlier one.
+  const formTime = opened?.changedAt ?? 0;
+  const mayHaveEnded = formTime !== entry?.[2] || pending.some((it) => it.operation.kind === 'delete');
+  return formTime > 0 && mayHaveEnded ? { ...save, edit: { repeated: [], ...save.edit, formTime } } : save;
 }
 
 /** The `edits` of a write. Every patch has one, since a server takes a patch without it for one of an earlier release. */

@@ -27,7 +27,14 @@ export interface KeyWrites {
   readonly parts: PendingPart[];
   /** The latest preview, and one that follows it. A new write is compared with the value before it, which a read may have passed. */
   previews: [latest: Preview | null, earlier: Preview | null];
+  /** True once a put or delete has been among the parts, so that the value does not come from the key's entry. */
+  isReplaced: boolean;
+  /** The latest accept time of the first state that includes all parts; 0 until there is one. */
+  settlement: { time: number };
 }
+
+/** An accept time before any record. */
+const ENDED = 1;
 
 /** The pending operations on each key, in order. */
 export class PendingKeys {
@@ -72,7 +79,7 @@ export class PendingKeys {
   add(key: string, part: PendingPart): void {
     let writes = this.#byKey.get(key);
     if (writes === undefined) {
-      writes = { parts: [], previews: [null, null] };
+      writes = { parts: [], previews: [null, null], isReplaced: false, settlement: { time: 0 } };
       this.#byKey.set(key, writes);
       this.#sorted.set(key, null);
     }
@@ -80,6 +87,11 @@ export class PendingKeys {
     // Another tab's write precedes those that this tab has not stored yet.
     if (at < writes.parts.length) writes.previews = [null, null];
     writes.parts.splice(at, 0, part);
+    writes.isReplaced ||= part.operation.kind === 'put' || part.operation.kind === 'delete';
+    if (part.operation.kind === 'delete') {
+      writes.settlement.time = ENDED;
+      writes.settlement = { time: 0 };
+    }
     if (part.operation.kind === 'merge' && part.operation.reads?.length) this.#reading.add(key);
   }
 
@@ -103,13 +115,16 @@ export class PendingKeys {
     if (writes.parts.length === 0) this.#delete(key);
   }
 
-  /** Removes the operations of the writes up to `number`, which a state includes. */
-  settle(key: string, number: number): void {
+  /** Removes the operations of the writes up to `number`, which the state of the accept time `time` includes. */
+  settle(key: string, number: number, time: number): void {
     const writes = this.#byKey.get(key);
     if (writes === undefined) return;
     const { parts, previews } = writes;
     const settled = parts.splice(0, countUpTo(parts, number));
-    if (parts.length === 0) this.#delete(key);
+    if (parts.length === 0) {
+      writes.settlement.time = time;
+      this.#delete(key);
+    }
     for (const [at, preview] of previews.entries()) {
       if (preview === null || preview.count <= settled.length) previews[at] = null;
       else {

@@ -1,6 +1,7 @@
 import { sameBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { compareKeys } from '../../base/ids.js';
+import type { Sighting } from '../../base/read-times.js';
 import type { Reading } from '../../base/state-machine.js';
 import { fittedPatch } from '../../kv/machine/json-forms.js';
 import { KvFolding } from '../../kv/machine/kv-folding.js';
@@ -18,8 +19,7 @@ import type { Store } from './store.js';
 const READS_DEPTH_MAX = 2;
 
 /** A key as the device shows it. */
-export interface Shown {
-  readonly key: string;
+export interface Shown extends Sighting {
   readonly value: Uint8Array;
   /** True if a write on the key is pending. */
   readonly isPending: boolean;
@@ -138,7 +138,8 @@ export class View {
     const writes = pendingOn.writesOn(key);
     if (writes === undefined) {
       const expiresAt = entry?.[3] ?? null;
-      return entry && isAlive(expiresAt) ? { key, value: decode(entry[1]), isPending: false, expiresAt } : undefined;
+      if (entry === undefined || !isAlive(expiresAt)) return undefined;
+      return { key, value: decode(entry[1]), isPending: false, expiresAt, changedAt: entry[2] };
     }
     const { parts } = writes;
     const end = countUpTo(parts, before - 1);
@@ -150,7 +151,8 @@ export class View {
     if (isKept) writes.previews[slot] = preview;
     for (; preview.count < end; preview.count++) this.#apply(preview, parts[preview.count] as PendingPart, depth);
     const value = isAlive(preview.folding.expires) ? preview.folding.value()?.slice() : undefined;
-    return value && { key, value, isPending: true, expiresAt: preview.folding.expires };
+    const changedAt = entry === undefined || writes.isReplaced ? writes.settlement : entry[2];
+    return value && { key, value, isPending: true, expiresAt: preview.folding.expires, changedAt };
   }
 
   /** A preview that omits the operations before the last put or delete. */

@@ -40,7 +40,12 @@ export function verdictsOn(arrival: Arrival): readonly Verdict[] {
     verdicts[at] =
       [guarded(verdict, arrival.forms[at], arrival.edits?.[at]?.partial), verdict].find(fits) ?? asMade(part);
   }
-  return verdicts;
+  return verdicts.map((verdict, at) => withFormTime(verdict, arrival.edits?.[at]?.formTime));
+}
+
+function withFormTime(verdict: Verdict, formTime: number | undefined): Verdict {
+  const { operation } = verdict;
+  return formTime && operation.kind === 'merge' ? { ...verdict, operation: { ...operation, formTime } } : verdict;
 }
 
 /** Keeps a patch from making a fragment if an earlier removal has yet to reach this server. */

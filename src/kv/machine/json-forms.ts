@@ -83,6 +83,8 @@ export function isNested(patch: string): boolean {
 /** The value that a form has opened with. */
 export interface Opened {
   readonly json: string;
+  /** The accept time of its last change; 0 if that is unknown. */
+  readonly changedAt: number;
   /** The JSON with which a form would open on a record, with the defaults of its schema; undefined if the record is invalid. */
   reopened(record: Uint8Array): string | undefined;
 }

@@ -55,6 +55,8 @@ export type KvOperation =
       readonly fit?: Fit;
       /** The digest of the value that the client has read. The reply reports any other, and the log does not keep it. */
       readonly read?: number;
+      /** For a saved form: the accept time of the last change that it shows. The log keeps it as the write's `bornAt`. */
+      readonly formTime?: number;
     }
   /** Sets a snapshot value, which replaces compacted operations. No client sends it. */
   | { readonly kind: 'total'; readonly value: Uint8Array; readonly expires?: number };

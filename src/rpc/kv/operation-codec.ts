@@ -43,7 +43,8 @@ const mergeOperation = structOf<Of<'merge'>>('MergeOperation')
   .optional(5, 'reads', list(key), ({ reads }) => reads ?? null)
   .optional(6, 'fit', value, ({ fit }) => (fit === undefined ? null : bytesOf(JSON.stringify(fit))))
   .optional(7, 'digestRead', integer, ({ read }) => read ?? null)
-  .build((procedure, value, expected, expectsAbsent, reads, json, read) => {
+  .optional(8, 'formTime', time, ({ formTime }) => formTime ?? null)
+  .build((procedure, value, expected, expectsAbsent, reads, json, read, formTime) => {
     const fit = json === null ? null : fitIn(textOf(json) ?? '');
     if (fit === undefined) throw new FieldError('ERR_INVALID_VALUE', 'the fit of the merge is invalid');
     if (expectsAbsent === true && expected !== null) {
@@ -58,6 +59,7 @@ const mergeOperation = structOf<Of<'merge'>>('MergeOperation')
       ...(reads && { reads }),
       ...(fit && { fit }),
       ...(read !== null && { read }),
+      ...(formTime !== null && { formTime }),
     };
   });
 

@@ -3,6 +3,7 @@ import { firstIn } from '../keys/base-rivals.js';
 import { startOf, type ValueUnder } from '../keys/key-history.js';
 import type { WindowedLog } from '../keys/key-window.js';
 import { firstOf, summaryOf } from '../keys/summary.js';
+import type { Conflict } from '../messages/conflict.js';
 import { findLast } from '../model/history.js';
 import type { VersionVector } from '../model/version-vector.js';
 import { dateOf, type Write, withCausality } from '../model/write.js';
@@ -16,6 +17,7 @@ import { dateOf, type Write, withCausality } from '../model/write.js';
 interface BirthLog<Op, Value> extends WindowedLog<Op, Value> {
   readonly seen: VersionVector;
   readonly baseTime: number;
+  readonly ledger: { on(key: string): readonly Conflict<Op>[] };
   baseOrTombstone(key: string): Write<Op> | null;
   readClaimed(key: string): ValueUnder<Op, Value>;
 }
@@ -28,7 +30,31 @@ export function withBirth<Op, Value>(log: BirthLog<Op, Value>, write: Write<Op>,
   if (write.overruled === true || key.startsWith(MARK_KEYS)) return write;
 
   const bornAt = machine.needsRecord(operation) ? birthOfPatched(log, key) : birthOfCreated(log, write);
-  return bornAt === undefined || !mayTime() ? write : withCausality(write, { bornAt: Math.min(bornAt, acceptTime) });
+  if (bornAt === undefined || !mayTime()) return write;
+  return withCausality(write, { bornAt: Math.min(bornAt, write.bornAt ?? acceptTime) });
+}
+
+/**
+ * A form may stay open while its replica receives the next record. This gives its save the `bornAt` of the record that it
+ * shows, whose last change was at the accept time `formTime`.
+ */
+export function withBirthOfForm<Op, Value>(
+  log: BirthLog<Op, Value>,
+  write: Write<Op>,
+  formTime: number,
+  mayTime: () => boolean,
+): Write<Op> {
+  const { machine, mayJump } = log.rules;
+  const { key, operation, acceptTime } = write;
+  if (mayJump !== true || !machine.needsRecord(operation) || !mayTime()) return write;
+
+  // That change may itself be a save of a replica that was cut off, and later than the next record.
+  const last = findLast(log.storage.view(key), () => true, formTime);
+  const known = last?.acceptTime === formTime && machine.needsRecord(last.operation) ? last.bornAt : undefined;
+  const isCompactedFailure = (it: Conflict<Op>): boolean =>
+    it.lost.stamp.acceptTime === formTime && it.rule === 'inapplicable' && machine.needsRecord(it.operation);
+  const bornAt = log.ledger.on(key).some(isCompactedFailure) ? 1 : (known ?? formTime);
+  return withCausality(write, { bornAt: Math.min(bornAt, acceptTime) });
 }
 
 function birthOfCreated<Op, Value>(log: BirthLog<Op, Value>, write: Write<Op>): number | undefined {

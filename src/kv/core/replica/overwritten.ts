@@ -1,5 +1,6 @@
 import { BATCH_BYTES_MAX } from '../../../base/limits.js';
 import { positionOf } from '../keys/key-history.js';
+import { RecordLife } from '../keys/record-life.js';
 import type { WriteLog } from '../log/write-log.js';
 import { partsOf, type Submission } from '../messages/calls.js';
 import type { FoundBefore, WriteReply } from '../messages/messages.js';
@@ -15,7 +16,7 @@ export function mayOverwrite<Op, Value>({ rules, histories }: WriteLog<Op, Value
     const read = rules.machine.digestReadBy(operation);
     if (read === null) return false;
     const current = histories.cachedValueOf(key);
-    return current === undefined || rules.machine.digest(current.value) !== read;
+    return current === undefined || current.bornAt > 0 || rules.machine.digest(current.value) !== read;
   });
 }
 
@@ -34,11 +35,14 @@ export function withOverwritten<Op, Value>(
   for (const { key, operation } of partsOf(request)) {
     const read = machine.digestReadBy(operation);
     // A write that is retried after its compaction has no position any more.
-    if (read === null || log.get({ key, ...reply.stamp }) === undefined) continue;
+    const write = read === null ? undefined : log.get({ key, ...reply.stamp });
+    if (write === undefined) continue;
     const before = log.histories.readBefore(key, positionOf(log.storage.view(key), reply.stamp, order));
-    if (before?.kind !== 'value' || machine.digest(before.value) === read) continue;
+    if (before?.kind !== 'value') continue;
+    const isExcluded = new RecordLife(machine, before.bornAt).excludes(write);
+    if (!isExcluded && machine.digest(before.value) === read) continue;
 
-    const value = machine.bytes.bodyOf(machine.total(before.value, null));
+    const value = isExcluded ? new Uint8Array() : machine.bytes.bodyOf(machine.total(before.value, null));
     room -= value.length;
     if (room < 0) break;
     found ??= [];

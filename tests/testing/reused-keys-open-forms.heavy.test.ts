@@ -1,0 +1,303 @@
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { pickOf, seededRandom } from '../../src/base/random.js';
+import { json } from '../../src/client/session/json-codec.js';
+import { createCluster } from '../../src/testing/library.js';
+
+/* A form stays open while its writer receives the next record of its key. Its save must leave that record alone. */
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
+
+const roomsOf = (store, codec = json()) => store.collection('room/', codec);
+
+async function openHotel() {
+  const cluster = createCluster();
+  onTestFinished(() => cluster.close());
+  const office = await cluster.openReplica({ id: 'office' });
+  const shop = await cluster.openReplica({ id: 'shop' });
+  const till = await cluster.openDevice({ user: 'till', servers: ['shop'], follow: [''] });
+  const settle = async (ms = MINUTE) => {
+    await cluster.converge();
+    for (let round = 0; round < 3; round++) await cluster.advance(ms / 3);
+    await cluster.converge();
+  };
+  const atOffice = roomsOf(office.session());
+  return {
+    cluster,
+    office,
+    shop,
+    till,
+    settle,
+    atOffice,
+    stores: { session: shop.session(), device: till },
+    async checkIn(record, rooms = atOffice) {
+      await rooms.delete('12');
+      await rooms.put('12', record);
+    },
+    /** The record, and the number of its conflicts that lack a field. They are the same everywhere, also after compaction. */
+    async agreed() {
+      const read = async (replica) => {
+        const rooms = roomsOf(replica.session());
+        const losses = (await rooms.conflicts().toArray()).filter(({ fields }) => fields?.length !== 0);
+        return [await rooms.get('12'), losses.length];
+      };
+      cluster.heal();
+      await settle();
+      const first = await read(office);
+      await settle(3 * HOUR);
+      expect([await read(office), await read(shop)]).toEqual([first, first]);
+      expect(await roomsOf(till).get('12')).toEqual(first[0]);
+      return first;
+    },
+  };
+}
+
+/** Each returns the function that reads the room, as a form would. */
+const READS = {
+  get: (rooms) => () => rooms.get('12'),
+  getMany: (rooms) => async () => (await rooms.getMany(['12'])).get('12'),
+  scan: (rooms) => async () => (await rooms.scan().toArray())[0]?.value,
+  query: (rooms) => async () => (await rooms.query())[0]?.value,
+  'a live key': (rooms) => {
+    let shown = null;
+    onTestFinished(rooms.live('12', (value) => (shown = value)));
+    return () => shown;
+  },
+  'a live index': (rooms) => {
+    let shown = null;
+    rooms.index('guest', ({ guest }) => guest);
+    onTestFinished(rooms.live({ index: 'guest' }, (rows) => (shown = rows[0]?.value)));
+    return () => shown;
+  },
+};
+
+const WRITERS = ['session', 'device'];
+
+describe.each(WRITERS)('the form of a %s', (writer) => {
+  /** Kim is the second guest of the room. */
+  async function withKim({ by = 'get', codec = json() } = {}) {
+    const hotel = await openHotel();
+    const rooms = roomsOf(hotel.stores[writer], codec);
+    const read = READS[by](rooms);
+    await hotel.office.keepHistory('room/', 7 * DAY);
+    await hotel.atOffice.put('12', { guest: 'Max' });
+    await hotel.checkIn({ guest: 'Kim' });
+    await hotel.settle();
+    const save = (opened, fields) => rooms.save('12', opened, { ...opened, ...fields });
+    return { ...hotel, rooms, read, save, opened: await read() };
+  }
+
+  describe.each(Object.keys(READS))('that has opened on %s', (by) => {
+    test.each([MINUTE, 15 * DAY])('leaves the next guest alone after %i ms, and is listed', async (waitMs) => {
+      const { opened, save, read, checkIn, settle, agreed, till } = await withKim({ by });
+      await checkIn({ guest: 'Lou' });
+      await settle(waitMs);
+      await save(opened, { allergy: 'nuts' });
+      expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
+      expect(till.problems).toHaveLength(writer === 'device' ? 1 : 0);
+
+      await save(await read(), { nights: 2 });
+      expect(await agreed()).toEqual([{ guest: 'Lou', nights: 2 }, 1]);
+    });
+
+    test('applies to a record that was only put and patched meanwhile', async () => {
+      const { opened, save, atOffice, settle, agreed } = await withKim({ by });
+      await atOffice.put('12', { guest: 'Kim', nights: 2 });
+      await atOffice.merge('12', { paid: true });
+      await settle(3 * HOUR);
+      await save(opened, { allergy: 'nuts' });
+      expect(await agreed()).toEqual([{ guest: 'Kim', nights: 2, paid: true, allergy: 'nuts' }, 0]);
+    });
+
+    test('applies to a successor with the same content, if it has opened on that', async () => {
+      const { save, read, checkIn, settle, agreed } = await withKim({ by });
+      await checkIn({ guest: 'Kim' });
+      await settle();
+      await save(await read(), { allergy: 'nuts' });
+      expect(await agreed()).toEqual([{ guest: 'Kim', allergy: 'nuts' }, 0]);
+    });
+  });
+
+  test('overwrites no field of the next guest, and reports none as overwritten', async () => {
+    const { opened, save, checkIn, settle, agreed } = await withKim();
+    await checkIn({ guest: 'Lou' });
+    await settle();
+    expect(await save(opened, { guest: 'Kim Lee' })).not.toHaveProperty('overwritten');
+    expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
+  });
+
+  test('fails with a schema that freezes its values', async () => {
+    const codec = json({
+      '~standard': { version: 1, vendor: 'test', validate: (it) => ({ value: Object.freeze(it) }) },
+    });
+    const { opened, save, checkIn, settle, agreed } = await withKim({ codec });
+    await checkIn({ guest: 'Lou' });
+    await settle();
+    await save(opened, { allergy: 'nuts' });
+    expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
+  });
+
+  test('fails in a batch', async () => {
+    const { opened, rooms, stores, checkIn, settle, agreed } = await withKim();
+    await checkIn({ guest: 'Lou' });
+    await settle();
+    await stores[writer].batch([rooms.part.put('1', {}), rooms.part.save('12', opened, { ...opened, paid: true })]);
+    expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
+  });
+
+  test('fails if it has gone on from the value that it last saved', async () => {
+    const { opened, rooms, save, checkIn, settle, agreed } = await withKim();
+    const edited = { ...opened, nights: 2 };
+    await rooms.save('12', opened, edited);
+    await settle();
+    await checkIn({ guest: 'Lou' });
+    await settle();
+    await save(edited, { allergy: 'nuts' });
+    expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
+  });
+
+  test.each([0, MINUTE])('fails if its own writer has checked the next guest in, %i ms before', async (waitMs) => {
+    const { opened, rooms, save, checkIn, settle, agreed, cluster, till } = await withKim();
+    if (waitMs === 0) cluster.partition(till);
+    await checkIn({ guest: 'Lou' }, rooms);
+    if (waitMs > 0) await settle(waitMs);
+    await save(opened, { allergy: 'nuts' });
+    expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
+  });
+
+  test.each([MINUTE, 3 * HOUR])('fails if it shows a save that was made cut off, %i ms later', async (waitMs) => {
+    const { opened, read, save, checkIn, settle, agreed, cluster, office } = await withKim();
+    cluster.partition(office);
+    await checkIn({ guest: 'Lou' });
+    await settle();
+    await save(opened, { nights: 2 });
+    await settle();
+    const reopened = await read();
+    cluster.heal();
+    await settle(waitMs);
+    await save(reopened, { allergy: 'nuts' });
+    expect(await agreed()).toEqual([{ guest: 'Lou' }, 2]);
+  });
+
+  test('applies under another key, as a template', async () => {
+    const { rooms, atOffice, checkIn, settle } = await withKim();
+    await atOffice.put('1', { guest: 'Ann' });
+    await settle();
+    const template = await rooms.get('1');
+    await checkIn({ guest: 'Lou' });
+    await settle();
+    await rooms.save('12', template, { ...template, nights: 2 });
+    await settle();
+    expect(await atOffice.get('12')).toEqual({ guest: 'Lou', nights: 2 });
+  });
+
+  test('is listed after an undo of the delete, and can be restored', async () => {
+    const { opened, save, atOffice, office, cluster, settle, agreed } = await withKim();
+    const since = new Date(cluster.now);
+    await atOffice.delete('12');
+    await settle();
+    await office.undo({ prefix: 'room/', since });
+    await settle();
+    await save(opened, { allergy: 'nuts' });
+    expect(await agreed()).toEqual([{ guest: 'Kim' }, 1]);
+
+    const [{ lost }] = await atOffice.conflicts().toArray();
+    await atOffice.restore('12', lost.stamp);
+    expect(await agreed()).toEqual([{ guest: 'Kim', allergy: 'nuts' }, 0]);
+  });
+});
+
+describe.each(['get', 'a live key'])("a form that has opened by %s on a device's pending record", (by) => {
+  async function withPendingKim() {
+    const hotel = await openHotel();
+    const { cluster, till, atOffice, settle, checkIn } = hotel;
+    const rooms = roomsOf(till);
+    const read = READS[by](rooms);
+    await atOffice.put('12', { guest: 'Max' });
+    await settle();
+    cluster.partition(till);
+    await checkIn({ guest: 'Kim' }, rooms);
+    await cluster.advance(MINUTE);
+    const opened = await read();
+    return { ...hotel, rooms, save: () => rooms.save('12', opened, { ...opened, allergy: 'nuts' }) };
+  }
+
+  test.each([false, true])('applies to it (uploaded first: %s)', async (isUploaded) => {
+    const { cluster, atOffice, settle, save, agreed } = await withPendingKim();
+    if (isUploaded) {
+      cluster.heal();
+      await settle();
+      await atOffice.merge('12', { nights: 2 });
+      await settle();
+    }
+    await save();
+    expect(await agreed()).toEqual([{ guest: 'Kim', allergy: 'nuts', ...(isUploaded && { nights: 2 }) }, 0]);
+  });
+
+  test("leaves the office's next guest alone", async () => {
+    const { cluster, checkIn, settle, save, agreed } = await withPendingKim();
+    cluster.heal();
+    await settle();
+    await checkIn({ guest: 'Lou' });
+    await settle();
+    await save();
+    expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
+  });
+
+  test("leaves the device's own next guest alone", async () => {
+    const { rooms, checkIn, save, agreed } = await withPendingKim();
+    await checkIn({ guest: 'Lou' }, rooms);
+    await save();
+    expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
+  });
+});
+
+test('a form that has opened on the value of a watch leaves the next guest alone', async () => {
+  const { stores, atOffice, checkIn, settle, agreed } = await openHotel();
+  const rooms = roomsOf(stores.session);
+  await atOffice.put('12', { guest: 'Kim' });
+  await settle();
+  const watch = rooms.watch({ from: 'start' })[Symbol.asyncIterator]();
+  const opened = (await watch.next()).value.value;
+  await watch.return();
+  await checkIn({ guest: 'Lou' });
+  await settle();
+  await rooms.save('12', opened, { ...opened, allergy: 'nuts' });
+  expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
+});
+
+const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
+
+test.each(Array.from({ length: 30 }, (_, n) => FIRST_SEED + n))(
+  'seed %i: the last guest has the notes of the forms that opened on its record, and no others',
+  async (seed) => {
+    const { cluster, office, till, stores, atOffice, checkIn, settle, agreed } = await openHotel();
+    const random = seededRandom(seed);
+    const pick = (from) => pickOf(from, random);
+    const writers = [atOffice, roomsOf(stores.session), roomsOf(till)];
+    const forms = [];
+    let expected = { guest: 0 };
+    await atOffice.put('12', expected);
+    await settle();
+    for (let step = 1; step <= 40; step++) {
+      await cluster.advance(pick([1, 1_000, MINUTE, MINUTE, HOUR, DAY]));
+      const action = pick(['cut', 'heal', 'heal', 'next', 'open', 'open', 'open', 'save', 'save', 'save']);
+      if (action === 'cut') cluster.partition(pick([office, till]));
+      else if (action === 'heal') cluster.heal();
+      else if (action === 'next') {
+        expected = { guest: step };
+        await checkIn(expected);
+      } else if (action === 'open') {
+        const rooms = pick(writers);
+        const opened = await rooms.get('12');
+        if (opened !== undefined) forms.push({ rooms, opened });
+      } else if (forms.length > 0) {
+        const { rooms, opened } = pick(forms);
+        await rooms.save('12', opened, { ...opened, [`note${step}`]: true });
+        if (opened.guest === expected.guest) expected = { ...expected, [`note${step}`]: true };
+      }
+    }
+    expect((await agreed())[0]).toEqual(expected);
+  },
+);

@@ -6,19 +6,20 @@ import { join } from 'node:path';
 
 /* The temporary directory and child processes of a benchmark, which are cleaned up however it exits. */
 
-let folder: string | null = null;
+/** This run's directory in each parent. */
+const directories = new Map<string, string>();
 const children = new Set<ChildProcess>();
 let folders = 0;
 
 process.once('exit', () => {
   for (const child of children) child.kill('SIGKILL');
-  if (folder !== null) rmSync(folder, { recursive: true, force: true });
+  for (const directory of directories.values()) rmSync(directory, { recursive: true, force: true });
 });
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
 
 /** An unused path in this run's directory. */
-export function freshPath(name: string): string {
-  folder ??= mkdtempSync(join(tmpdir(), 'barista-bench-'));
+export function freshPath(name: string, parent = tmpdir()): string {
+  const folder = directories.getOrInsertComputed(parent, () => mkdtempSync(join(parent, 'barista-bench-')));
   folders += 1;
   return join(folder, `${folders}-${name}`);
 }

@@ -81,7 +81,9 @@ export function replicas({ offices, isReachable = false, receives = false }: Top
     const ask = isFast ? fast : real;
     const open = (id: string, options: object): Promise<number> => {
       const tls = { cert: `${certificates}/replica-${id}.crt` };
-      return ask({ kind: 'replica', name: `${name} ${id}`, options: { id, tls, dataDir: freshPath(id), ...options } });
+      // The fast clock would also multiply the time of a flush, and offices on such disks would not count as near.
+      const dataDir = freshPath(id, isFast ? '/dev/shm' : undefined);
+      return ask({ kind: 'replica', name: `${name} ${id}`, options: { id, tls, dataDir, ...options } });
     };
     const ports = Array.from({ length: offices }, nextPort);
     for (const [i, listen] of ports.entries())

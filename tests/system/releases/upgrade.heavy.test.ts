@@ -175,6 +175,45 @@ test('saves and offline writes work beside an old member, and take their new for
   await office.verify();
 });
 
+test('open forms are saved at an old server, and leave the next record alone after its upgrade and a kill', async () => {
+  const { old, now } = openMixed();
+  const web = await now.portOf('web');
+  const flags = `${TERMS} --web ${web}`;
+  let office = await old.start('office', flags);
+  const { connect, json } = await now.library('./client');
+  const { openDevice } = await now.library('./device');
+  const options = { name: 'pad', dataDir: now.path('pad'), servers: [`http://127.0.0.1:${web}`], follow: [''] };
+  const pad = now.closing(await openDevice(options));
+  const client = now.closing(await connect({ endpoints: [office.at], ...SLOW }));
+  const [atDesk, atPad] = [client.session(), pad].map((it) => it.collection('', json()));
+  const shows = (bill) => expect.poll(() => atPad.get('bill')).toEqual(bill);
+  const save = async (ofDesk, ofPad) => {
+    await atDesk.save('bill', ofDesk, { ...ofDesk, paid: true });
+    await (await atPad.save('bill', ofPad, { ...ofPad, tip: 2 })).accepted(SLOW);
+  };
+
+  await atDesk.put('bill', { guest: 'Eva' });
+  await shows({ guest: 'Eva' });
+  const opened = [await atDesk.get('bill'), await atPad.get('bill')];
+  await atDesk.merge('bill', { table: 4 });
+  await shows({ guest: 'Eva', table: 4 });
+  await save(...opened);
+  await shows({ guest: 'Eva', table: 4, paid: true, tip: 2 });
+
+  await office.stop();
+  office = await now.start('office', flags);
+  await atDesk.delete('bill');
+  await atDesk.put('bill', { guest: 'Bo' });
+  await shows({ guest: 'Bo' });
+  await office.compact();
+  await office.stop('SIGKILL');
+  office = await now.start('office', flags);
+  await save(...opened);
+  await office.shows({ bill: '{"guest":"Bo"}' });
+  await shows({ guest: 'Bo' });
+  expect(await atDesk.conflicts().toArray()).toMatchObject([{ rule: 'inapplicable' }, { rule: 'inapplicable' }]);
+});
+
 test("a whole form in an old device's outbox writes only its differences, as it would have", async () => {
   const { old, now } = openMixed();
   const web = await now.portOf('web');

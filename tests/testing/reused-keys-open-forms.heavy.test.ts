@@ -180,6 +180,37 @@ describe.each(WRITERS)('the form of a %s', (writer) => {
     expect(await agreed()).toEqual([{ guest: 'Lou' }, 2]);
   });
 
+  test('fails again when its user tries again', async () => {
+    const { opened, save, checkIn, settle, agreed } = await withKim();
+    await checkIn({ guest: 'Lou' });
+    for (const allergy of ['nuts', 'peanuts']) {
+      await settle();
+      await save(opened, { allergy });
+    }
+    expect((await agreed())[0]).toEqual({ guest: 'Lou' });
+  });
+
+  test('revives no record that its writer has deleted, unless it is saved as a new one', async () => {
+    const { opened, rooms, save, agreed } = await withKim();
+    await rooms.delete('12');
+    await save(opened, { allergy: 'nuts' });
+    expect(await agreed()).toEqual([undefined, 1]);
+
+    await rooms.save('12', undefined, opened);
+    expect((await agreed())[0]).toEqual({ guest: 'Kim' });
+  });
+
+  test('has plain values, which may be cloned, frozen or behind a proxy', async () => {
+    const { opened, rooms, agreed } = await withKim();
+    expect(Reflect.ownKeys(opened)).toEqual(['guest']);
+    const refuse = () => expect.unreachable('the value was changed');
+    const proxy = new Proxy({ ...opened, a: 1 }, { set: refuse, defineProperty: refuse });
+    await rooms.save('12', opened, proxy);
+    await rooms.save('12', Object.freeze(opened), Object.freeze({ ...opened, b: 2 }));
+    await rooms.save('12', structuredClone(opened), { ...opened, c: 3 });
+    expect(await agreed()).toEqual([{ guest: 'Kim', a: 1, b: 2, c: 3 }, 0]);
+  });
+
   test('applies under another key, as a template', async () => {
     const { rooms, atOffice, checkIn, settle } = await withKim();
     await atOffice.put('1', { guest: 'Ann' });

@@ -126,7 +126,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'replica.dropArchived': 'tests/hub/retention.slow.test.ts',
   'replica.keepHistory': 'tests/server/access/history.heavy.test.ts',
   'replica.undo': 'tests/server/access/history.heavy.test.ts',
-  'replica.waitForFirstSync': 'tests/system/cut-sync/new-or-not.test.ts',
+  'replica.waitForFirstSync': 'tests/system/cut-sync/new-or-not.heavy.test.ts',
   'replica.link': 'tests/client/library/embedded.test.ts',
   'replica.throttle': 'tests/system/throttle.heavy.test.ts',
   'replica.throttleHub': 'tests/hub/pacing.slow.test.ts',

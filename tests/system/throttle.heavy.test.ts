@@ -10,7 +10,7 @@ import { until } from '../hub/until.js';
 import { lastRelease } from './releases/released.js';
 
 const RATE = 50_000;
-/** Only shows that data moves: a busy machine is slower than the limit. paused-links.test.ts has the exact rate. */
+/** Only shows that data moves: a busy machine is slower than the limit. paused-links.heavy.test.ts has the exact rate. */
 const LEAST_RATE = 2_000;
 /** Received bytes may run ahead by a second and a batch, which counts within a measurement of four. */
 const MOST_RATE = 1.5 * RATE;

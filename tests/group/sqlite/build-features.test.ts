@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { DatabaseSync as SqliteOfLastRelease } from '@photostructure/sqlite';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -10,7 +11,8 @@ import { temporaryDirectory } from '../../client/query/stores.js';
 test('the list has all that this build offers, except two unsafe functions', () =>
   expect(UNLISTED).toEqual({ functions: new Set(['fts3_tokenizer', 'load_extension']), modules: new Set() }));
 
-test.each([
+// The first releases of Node.js 26 cannot add a module.
+test.runIf('createModule' in DatabaseSync.prototype).each([
   ["select read_file('a')", 'read_file() is not available'],
   ['select * from raw_pages', 'raw_pages is not available'],
   ['select count(*) from RAW_PAGES', 'is not available'],

@@ -181,13 +181,15 @@ describe.each(WRITERS)('the form of a %s', (writer) => {
   });
 
   test('fails again when its user tries again', async () => {
-    const { opened, save, checkIn, settle, agreed } = await withKim();
+    const { opened, save, checkIn, settle, atOffice } = await withKim();
     await checkIn({ guest: 'Lou' });
     for (const allergy of ['nuts', 'peanuts']) {
       await settle();
       await save(opened, { allergy });
     }
-    expect((await agreed())[0]).toEqual({ guest: 'Lou' });
+    await settle(3 * HOUR);
+    expect(await atOffice.get('12')).toEqual({ guest: 'Lou' });
+    expect((await atOffice.conflicts().toArray()).at(-1).operation.value).toEqual({ allergy: 'peanuts' });
   });
 
   test('revives no record that its writer has deleted, unless it is saved as a new one', async () => {

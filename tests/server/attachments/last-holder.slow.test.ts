@@ -111,6 +111,8 @@ describe.each(REACH)('a van %s', (_, options) => {
   test('has nothing unsent if the office has the photo too, even while the office is away', async () => {
     const { office, van, vanDir } = await sold(options);
     await expect.poll(() => marksIn(vanDir).length, WAIT).toBe(2);
+    // Only a pull stores which of the van's writes the office has. Until then, a restart counts them again.
+    await synced(office, van);
     await office.close();
     await expectRetired('till', van);
     expect(await unsentAt(van)).toBe(0);

@@ -1,3 +1,5 @@
+import { canonical } from './canonical.mjs';
+
 /**
  * The differences from the last release that users want. Each release empties the list. An entry has:
  *
@@ -30,6 +32,44 @@ export const WANTED = [
       ['open shop slow clock', 'link shop cut', 'restart shop'].every((line) =>
         it.moments.now.some(({ step }) => step.join(' ') === line),
       ) && writesOf(it).some(({ node }) => node === 'shop'),
+    diverges: true,
+  },
+  {
+    // In 0.8.0, a patch at a slow shop lost to the office's earlier put, which was still on its way.
+    changelog: 'The write that was made later wins',
+    matches: (it) =>
+      it.aspect === 'values' &&
+      ['fill office', 'open shop slow clock', 'link shop cut'].every((line) =>
+        it.moments.now.some(({ step }) => step.join(' ') === line),
+      ) &&
+      writesOf(it).some((write) => isPatch(write) && write.node === 'tablet'),
+    diverges: true,
+  },
+  {
+    // An offline put-if-absent that was made first has applied, and is then overwritten, as at a replica.
+    changelog: 'The write that was made later wins',
+    matches: ({ aspect, before, now }) =>
+      aspect === 'conflicts' &&
+      canonical(now) ===
+        canonical(before.map((it) => (it.kind === 'putIfAbsent' ? { ...it, rule: 'overwritten' } : it))),
+    diverges: true,
+  },
+  {
+    // A member that a device's patch only repeated is now written, and is listed if a put overwrites it unseen.
+    changelog: 'A `merge` writes every field that it names',
+    matches: (it) =>
+      it.aspect === 'conflicts' &&
+      it.now.length > it.before.length &&
+      hasPair(it, isPatch, ({ verb }) => verb === 'put'),
+    diverges: true,
+  },
+  {
+    changelog: '`restore` of a patch whose record is deleted',
+    matches: ({ aspect, step, now, moments }) =>
+      aspect === 'result' &&
+      step[0] === 'retry' &&
+      now === 'ERR_GONE' &&
+      moments.now.some(({ step: [verb] }) => verb === 'merge' || verb === 'batch'),
     diverges: true,
   },
   {

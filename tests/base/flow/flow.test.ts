@@ -108,8 +108,8 @@ describe('a flow', () => {
     expect(rates(40_000, 70_000)[0]).toBeGreaterThan(110);
   });
 
-  test('takes a delay that lasts for a longer route', () => {
-    const roundTripMs = (now: number): number => (now > 10_000 ? 600 : 20);
+  test.each([600, 900])('takes a delay of %i ms that lasts for a longer route', (laterMs) => {
+    const roundTripMs = (now: number): number => (now > 10_000 ? laterMs : 20);
     const { rates } = transfer({ bytesPerMs: () => 250, roundTripMs }, OPTIONS, 150_000);
     expect(rates(90_000, 150_000)[0]).toBeGreaterThan(200);
   });

@@ -202,9 +202,9 @@ describe('an expired value', () => {
     expect(a.get('voucher')).toBe(value);
   });
 
-  test('is not dropped while the clock of a peer has it alive', () => {
-    const { sites, all, a } = stored('a', 'b');
-    a.boot(100 * DAY);
+  test.each([1, 2])('is not dropped while the clock of a peer has it alive, and %i are fast', (fast) => {
+    const { sites, all, a } = stored(...['a', 'b', 'c'].slice(0, fast + 1));
+    for (const site of all.slice(0, fast)) site.boot(100 * DAY);
     for (let round = 0; round < 3; round++) sites.run(all, DAY);
     a.boot(0);
     expect(a.get('voucher')).toBe('20');

@@ -28,13 +28,13 @@ describe('the time of day', () => {
     expect(heard(skewsMs).a.errorS).toBe(errorS);
   });
 
-  test('is the median that the only peer reports, which is not relayed further', () => {
-    const { all, a } = heard([0, HOUR, 0, 0]);
+  test.each([HOUR, -HOUR])('is the median that the only peer reports, and is not relayed further: %i ms', (skewMs) => {
+    const { all, a } = heard([0, skewMs, 0, 0]);
     const [, till, far] = all;
     till.pull(a);
-    far.boot(HOUR);
+    far.boot(skewMs);
     far.pull(till);
-    expect([till.errorS, far.errorS]).toEqual([0, 3_600]);
+    expect([till.errorS, far.errorS]).toEqual([0, skewMs / 1_000]);
   });
 
   test('counts on from the last known time if no clock is set, also after a restart', () => {

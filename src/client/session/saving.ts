@@ -35,7 +35,7 @@ export function savePart<V>(
   const edited = objectTextOf(codec, 'edited', values.edited);
   const form = whole.length === 0 ? { edited } : { edited, whole };
   const patch = isNew ? edited : formPatch(opened, form, always);
-  // A form that stays open may go on from the value that it has saved.
+  // An application may pass `edited` as `opened` in its next save, so `edited` inherits the time of the read.
   const sighting = isNew ? undefined : sightingOf(Object(values.opened), key);
   if (sighting !== undefined && !sightingOf(Object(values.edited), key)) sighted(values.edited, sighting);
   if (patch === undefined) return withPartCodec(codec, { kind: 'save', key, patch: null });

@@ -1,3 +1,5 @@
+import { bytesOf, textOf } from './byte-codec.js';
+
 /*
  * `save` gets only the value that a form has opened with, and a value does not name its record. So each object that a read
  * returns remembers when it was last changed. A record that was created after that time is another one
@@ -37,20 +39,87 @@ class Sighted extends Adopting {
 /** For the objects that take no further field, such as those that a schema has frozen. */
 const FROZEN = new WeakMap<object, Sighting>();
 
-/** Notes where a value comes from, and returns it. */
-export function sighted<V>(value: V, sighting: Sighting): V {
-  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
+/** Notes where an object comes from. */
+function sight(value: object, sighting: Sighting): void {
   if (Object.isExtensible(value)) Sighted.set(value, sighting);
   else FROZEN.set(value, sighting);
-  return value;
 }
 
 /** Undefined unless a read of this key has returned the very object. */
-export function sightingOf(value: object, key: string): Sighting | undefined {
+function sightingOf(value: object, key: string): Sighting | undefined {
   const sighting = FROZEN.get(value) ?? Sighted.get(value);
   return sighting?.key === key ? sighting : undefined;
 }
 
-export function timeOf({ changedAt }: Sighting): number {
+function timeOf({ changedAt }: Sighting): number {
   return typeof changedAt === 'number' ? changedAt : changedAt.time;
+}
+
+/** A store remembers at least this many characters of the records that it has last read, and at most twice as many. */
+const REMEMBERED_MAX = 2 ** 21;
+/** What a record counts beside its key and text. */
+const OVERHEAD = 100;
+const OPENING_BRACE = 0x7b;
+
+interface Version extends Sighting {
+  readonly json: string;
+  readonly earlier: Version | undefined;
+}
+
+/** The reads of a client, device or embedded replica. A copy or proxy of an object is recognized by its content. */
+export class ReadTimes {
+  static readonly #byStore = new WeakMap<object, ReadTimes>();
+  /** By key, in two generations. The older one is dropped when the newer one is full. */
+  #newer = new Map<string, Version>();
+  #older = new Map<string, Version>();
+  #size = 0;
+
+  static of(store: object): ReadTimes {
+    if (!ReadTimes.#byStore.has(store)) ReadTimes.#byStore.set(store, new ReadTimes());
+    return ReadTimes.#byStore.get(store) as ReadTimes;
+  }
+
+  /** Notes the value that a read has decoded from these bytes, and returns it. */
+  note<V>(value: V, bytes: Uint8Array, sighting: Sighting): V {
+    if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
+    sight(value, sighting);
+    const json = bytes[0] === OPENING_BRACE ? textOf(bytes) : null;
+    if (json === null) return value;
+
+    const { key, changedAt } = sighting;
+    const earlier = this.#newer.get(key);
+    if (earlier?.changedAt === changedAt && earlier.json === json) return value;
+    this.#newer.set(key, { key, changedAt, json, earlier });
+    this.#size += key.length + json.length + OVERHEAD;
+    if (this.#size > REMEMBERED_MAX) [this.#older, this.#newer, this.#size] = [this.#newer, new Map(), 0];
+    return value;
+  }
+
+  /**
+   * Finds the read on which a form has opened. `isOpened` tells whether a record has the content of `opened`. The result gives
+   * the accept time of the last change that the form shows, from the record that its writer has now.
+   */
+  changeTimeOf(
+    key: string,
+    { opened, edited }: { readonly opened: unknown; readonly edited: unknown },
+    editedJson: string,
+    isOpened: (record: Uint8Array) => boolean,
+  ): ((record: Uint8Array | undefined) => number) | undefined {
+    const own = sightingOf(Object(opened), key);
+    const sighting = own ?? this.#find(key, isOpened);
+    if (sighting === undefined) return undefined;
+
+    // An application may pass `edited` as `opened` in its next save, so `edited` inherits the time of the read.
+    const later = sightingOf(Object(edited), key);
+    this.note(edited, bytesOf(editedJson), later && timeOf(later) > timeOf(sighting) ? later : sighting);
+    // A copy that equals the present record may come from another program's read of that.
+    return (record) => (own === undefined && record !== undefined && isOpened(record) ? 0 : timeOf(sighting));
+  }
+
+  #find(key: string, matches: (record: Uint8Array) => boolean): Sighting | undefined {
+    for (const generation of [this.#newer, this.#older]) {
+      for (let it = generation.get(key); it !== undefined; it = it.earlier) if (matches(bytesOf(it.json))) return it;
+    }
+    return undefined;
+  }
 }

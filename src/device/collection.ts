@@ -1,6 +1,5 @@
 import { bytesOf } from '../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
-import { sighted } from '../base/read-times.js';
 import { keyRangeOf } from '../client/query/order.js';
 import { QueryableCollection } from '../client/query/queryable.js';
 import { checkOptions, type OptionNames } from '../client/session/call-options.js';
@@ -181,7 +180,7 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
   }
 
   #valueOf({ key, value, changedAt }: Shown): V {
-    return sighted(decodeValue(this.#codec, key, value), { key, changedAt });
+    return this.noted(decodeValue(this.#codec, key, value), value, { key, changedAt });
   }
 
   /** Skips the items that the codec cannot read, and reports them. */

@@ -1,5 +1,6 @@
 import { BaristaError, type ErrorCode } from '../base/errors.js';
 import { promised } from '../base/outcome.js';
+import { ReadTimes } from '../base/read-times.js';
 import { checkOptions } from '../client/session/call-options.js';
 import type { BatchPart } from '../client/session/calls.js';
 import { checkedCodec, counter, isJson, set, utf8 } from '../client/session/codecs.js';
@@ -32,6 +33,7 @@ import { isLoaded } from './core/meta.js';
 import { type DeviceStorage, INDEXES } from './core/storage.js';
 import { Problems } from './problems.js';
 import { isUnder } from './protocol/values.js';
+import { queriesOf } from './query-source.js';
 
 /** The message with which a logout closes the device. A browser then closes it in the other tabs too. */
 export const LOGGED_OUT = 'the user has logged out';
@@ -137,7 +139,8 @@ export class OpenDevice implements Device {
   collection<V>(prefix: string, codec: ValueCodec<V>): DeviceCollection<V>;
   collection(prefix: string, codec: ValueCodec<unknown> = utf8): DeviceCollection<unknown> {
     checkCollectionPrefix(prefix);
-    const parts = new SessionParts(prefix, checkedCodec(codec), isJson(codec) ? MERGE_PATCH : '');
+    const reads = ReadTimes.of(queriesOf(this.core));
+    const parts = new SessionParts(prefix, checkedCodec(codec), isJson(codec) ? MERGE_PATCH : '', reads);
     return new Collection(this.core, prefix, codec, parts);
   }
 

@@ -1,5 +1,4 @@
 import { BaristaError } from '../../base/errors.js';
-import { sighted } from '../../base/read-times.js';
 import type { Row } from './api.js';
 import { keyOf } from './order.js';
 import type { State, Stored } from './source.js';
@@ -12,23 +11,26 @@ interface Listed<V> {
   readonly row: Row<V> | BaristaError;
 }
 
-type Decode<V> = (key: string, bytes: Uint8Array, pending: boolean) => Row<V> | BaristaError;
+interface Reader<V> {
+  decode(key: string, bytes: Uint8Array, pending: boolean): Row<V> | BaristaError;
+  note(value: V, stored: Stored): void;
+}
 
 /** The rows of one query. Each result reads only the entries that have changed, and reuses the other rows. */
 export class LiveRows<V> {
   readonly #table: Table;
   readonly #isReverse: boolean;
-  readonly #decode: Decode<V>;
+  readonly #reader: Reader<V>;
   /** Each query decodes its own values, so a program that modifies one corrupts no index. */
   readonly #decoded = new WeakMap<Uint8Array, Row<V> | BaristaError>();
   /** The last result, and the table's version at that time. */
   #last: readonly Listed<V>[] = [];
   #version = -1;
 
-  constructor(table: Table, isReverse: boolean, decode: Decode<V>) {
+  constructor(table: Table, isReverse: boolean, reader: Reader<V>) {
     this.#table = table;
     this.#isReverse = isReverse;
-    this.#decode = decode;
+    this.#reader = reader;
   }
 
   /** Returns the rows of the listings, and adds the entries that the codec cannot read to `invalid`. */
@@ -84,10 +86,10 @@ export class LiveRows<V> {
 
   #rowOf(stored: Stored): Row<V> | BaristaError {
     const { key, value, isPending: pending } = stored;
-    const known = this.#decoded.get(value) ?? this.#decode(key, value, pending);
+    const known = this.#decoded.get(value) ?? this.#reader.decode(key, value, pending);
     const row = known instanceof BaristaError || known.pending === pending ? known : { ...known, pending };
     this.#decoded.set(value, row);
-    if (!(row instanceof BaristaError)) sighted(row.value, stored);
+    if (!(row instanceof BaristaError)) this.#reader.note(row.value, stored);
     return row;
   }
 }

@@ -1,5 +1,5 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
-import { sighted } from '../../base/read-times.js';
+import { ReadTimes, type Sighting } from '../../base/read-times.js';
 import type { Cancel } from '../../base/time.js';
 import { onAbort } from '../on-abort.js';
 import { checkOptions, type OptionNames } from '../session/call-options.js';
@@ -188,7 +188,10 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
 
   #rows(plan: Plan): Follow<Row<V>[] & Completeness> {
     const { table, selector } = plan;
-    const rows = new LiveRows<V>(table, plan.query.reverse === true, (...entry) => this.#decode(...entry));
+    const rows = new LiveRows<V>(table, plan.query.reverse === true, {
+      decode: (...entry) => this.#decode(...entry),
+      note: (value, stored) => this.noted(value, stored.value, stored),
+    });
     const follow = this.#follow(
       plan,
       (state, invalid) => rows.read(selector.listings(table.runs, table.ordering.isMulti), state, invalid),
@@ -222,7 +225,7 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
       const row = decoded.get(value) ?? this.#decode(key, value, false);
       decoded.set(value, row);
       if (row instanceof BaristaError) invalid.push([key, row]);
-      return sighted((row as Row<V>).value, stored);
+      return this.noted((row as Row<V>).value, value, stored);
     };
     return this.#follow({ table, owns: true, query: { onInvalid: 'fail', partial } }, compute, Object.is);
   }
@@ -265,6 +268,11 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
       };
       return queries.subscribe({ table, read, fail }, owns);
     };
+  }
+
+  /** Notes the read of a value, on which a form may open. */
+  protected noted(value: V, bytes: Uint8Array, sighting: Sighting): V {
+    return ReadTimes.of(this.#local).note(value, bytes, sighting);
   }
 
   #decode(key: string, bytes: Uint8Array, pending: boolean): Row<V> | BaristaError {

@@ -102,11 +102,12 @@ function withForm(patch: KvOperation, { form, opened }: SavedForm, read: Seen): 
   if (patch.kind !== 'merge') return patch;
   const value = fittedPatch(patch.value, form, read ?? undefined);
   const fit = fitOfForm(value, form);
+  const formTime = opened.changedAt(read ?? undefined);
   const plain = {
     ...patch,
     value,
     ...(read !== null && { read: read === undefined ? 0 : digestOf(read) }),
-    ...(opened.changedAt > 0 && { formTime: opened.changedAt }),
+    ...(formTime > 0 && { formTime }),
   };
   return fit !== undefined && checkOperation({ ...plain, fit }) === null ? { ...plain, fit } : plain;
 }

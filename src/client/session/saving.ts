@@ -1,7 +1,7 @@
 import { bytesOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { pointerOf } from '../../base/fields.js';
-import { sighted, sightingOf, timeOf } from '../../base/read-times.js';
+import type { ReadTimes } from '../../base/read-times.js';
 import { objectIn } from '../../kv/machine/json-fields.js';
 import { FORM_FIELDS_MAX, formPatch } from '../../kv/machine/json-forms.js';
 import { PATCH_CREATING, PATCH_EXISTING } from '../../kv/machine/kv-conflicts.js';
@@ -24,6 +24,7 @@ export function savePart<V>(
   key: string,
   values: { readonly opened: V | undefined; readonly edited: V },
   options: SaveOptions<V>,
+  reads?: ReadTimes,
 ): SavePart {
   checkOptions(options, SAVE_OPTIONS, 'save');
   if (!isJson(codec)) throw new BaristaError('ERR_OPTION', `save needs the codec json(), not ${codec.name}`);
@@ -35,9 +36,12 @@ export function savePart<V>(
   const edited = objectTextOf(codec, 'edited', values.edited);
   const form = whole.length === 0 ? { edited } : { edited, whole };
   const patch = isNew ? edited : formPatch(opened, form, always);
-  // An application may pass `edited` as `opened` in its next save, so `edited` inherits the time of the read.
-  const sighting = isNew ? undefined : sightingOf(Object(values.opened), key);
-  if (sighting !== undefined && !sightingOf(Object(values.edited), key)) sighted(values.edited, sighting);
+  const reopened = (record: Uint8Array): string | undefined => textThrough(codec, record);
+  const isOpened = (record: Uint8Array): boolean => {
+    const shown = reopened(record);
+    return shown !== undefined && formPatch(opened, { edited: shown }, []) === undefined;
+  };
+  const changedAt = (isNew ? undefined : reads?.changeTimeOf(key, values, edited, isOpened)) ?? (() => 0);
   if (patch === undefined) return withPartCodec(codec, { kind: 'save', key, patch: null });
 
   const merge = {
@@ -45,14 +49,7 @@ export function savePart<V>(
     key,
     value: codecOfFields(codec).decode(bytesOf(patch)),
     procedure: isNew ? PATCH_CREATING : PATCH_EXISTING,
-    [SAVED_FORM]: {
-      opened: {
-        json: opened,
-        changedAt: sighting ? timeOf(sighting) : 0,
-        reopened: (record) => textThrough(codec, record),
-      },
-      form,
-    } satisfies SavedForm,
+    [SAVED_FORM]: { opened: { json: opened, changedAt, reopened }, form } satisfies SavedForm,
   };
   return withPartCodec(codec, { kind: 'save', key, patch: withPartCodec(codec, merge) as BatchPart<never> });
 }

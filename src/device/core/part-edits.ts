@@ -66,7 +66,7 @@ export function described(store: Store, view: View, key: string, part: PendingPa
   const value = toData(fittedPatch(fromData(wire.value), wire.form, record)) as string;
   const save = describedSave({ ...wire, value }, state, record, entry && opened);
   // A server knows which record the device's state has. It needs the time only if the form may show an earlier one.
-  const formTime = opened?.changedAt ?? 0;
+  const formTime = opened?.changedAt(record) ?? 0;
   const mayHaveEnded = formTime !== entry?.[2] || pending.some((it) => it.operation.kind === 'delete');
   return formTime > 0 && mayHaveEnded ? { ...save, edit: { repeated: [], ...save.edit, formTime } } : save;
 }

@@ -83,8 +83,8 @@ export function isNested(patch: string): boolean {
 /** The value that a form has opened with. */
 export interface Opened {
   readonly json: string;
-  /** The accept time of its last change; 0 if that is unknown. */
-  readonly changedAt: number;
+  /** The accept time of its last change; 0 if that is unknown. `record` is the value that its writer has now. */
+  changedAt(record: Uint8Array | undefined): number;
   /** The JSON with which a form would open on a record, with the defaults of its schema; undefined if the record is invalid. */
   reopened(record: Uint8Array): string | undefined;
 }

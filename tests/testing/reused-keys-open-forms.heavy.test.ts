@@ -72,6 +72,13 @@ const READS = {
   },
 };
 
+/** What a framework, or a trip to a browser and back, makes of a value. */
+const COPIES = {
+  'a proxy': (value) => new Proxy(value, {}),
+  'a clone': (value) => structuredClone(value),
+  'the sorted JSON': (value) => JSON.parse(JSON.stringify(value, Object.keys(value).sort().reverse())),
+};
+
 const WRITERS = ['session', 'device'];
 
 describe.each(WRITERS)('the form of a %s', (writer) => {
@@ -225,19 +232,139 @@ describe.each(WRITERS)('the form of a %s', (writer) => {
     expect(await atOffice.get('12')).toEqual({ guest: 'Lou', nights: 2 });
   });
 
-  test('is listed after an undo of the delete, and can be restored', async () => {
-    const { opened, save, atOffice, office, cluster, settle, agreed } = await withKim();
+  describe.each(Object.keys(COPIES))('that keeps %s of its value', (how) => {
+    test.each(Object.keys(READS))('leaves the next guest alone, after %s', async (by) => {
+      const { opened, save, read, checkIn, settle, agreed } = await withKim({ by });
+      await checkIn({ guest: 'Lou' });
+      await settle(DAY);
+      const ofLou = await read();
+      await save(COPIES[how](opened), { allergy: 'nuts' });
+      await save(COPIES[how](ofLou), { nights: 2 });
+      expect(await agreed()).toEqual([{ guest: 'Lou', nights: 2 }, 1]);
+    });
+
+    test('applies at each keystroke, beside the changes of others', async () => {
+      const { opened, save, atOffice, settle, agreed } = await withKim();
+      const copy = COPIES[how](opened);
+      await atOffice.merge('12', { paid: true });
+      for (const allergy of ['n', 'nu', 'nuts']) {
+        await settle();
+        await save(copy, { allergy });
+      }
+      expect((await agreed())[0]).toEqual({ guest: 'Kim', paid: true, allergy: 'nuts' });
+    });
+
+    test('fails if it has gone on from the value that it last saved', async () => {
+      const { opened, save, checkIn, settle, agreed } = await withKim();
+      await save(COPIES[how](opened), { nights: 2 });
+      await settle();
+      await checkIn({ guest: 'Lou' });
+      await settle();
+      await save(COPIES[how]({ guest: 'Kim', nights: 2 }), { allergy: 'nuts' });
+      expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
+    });
+  });
+
+  test('fails if it edits the value of the read, and keeps a copy with the defaults of a schema', async () => {
+    const validate = (it) => ({ value: { nights: 1, ...it } });
+    const codec = json({ '~standard': { version: 1, vendor: 'test', validate } });
+    const { opened: edited, rooms, checkIn, settle, agreed } = await withKim({ codec });
+    const opened = structuredClone(edited);
+    edited.allergy = 'nuts';
+    await checkIn({ guest: 'Lou' });
+    await settle();
+    await rooms.save('12', opened, edited);
+    expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
+  });
+
+  test('applies if it uses one object for the edits of each guest', async () => {
+    const { opened, rooms, read, atOffice, checkIn, settle, agreed } = await withKim();
+    const edited = { ...opened, nights: 1 };
+    await rooms.save('12', opened, edited);
+    await settle();
+    await checkIn({ guest: 'Lou' });
+    await settle();
+    await rooms.save('12', await read(), Object.assign(edited, { guest: 'Lou', nights: 2 }));
+    await atOffice.merge('12', { paid: true });
+    await settle();
+    await rooms.save('12', edited, { ...edited, allergy: 'nuts' });
+    expect(await agreed()).toEqual([{ guest: 'Lou', nights: 2, paid: true, allergy: 'nuts' }, 0]);
+  });
+
+  test('applies to a successor with the same content, if another program has read that for it', async () => {
+    const { save, checkIn, settle, agreed } = await withKim();
+    await checkIn({ guest: 'Kim' });
+    await settle();
+    await save({ guest: 'Kim' }, { allergy: 'nuts' });
+    expect(await agreed()).toEqual([{ guest: 'Kim', allergy: 'nuts' }, 0]);
+  });
+
+  /** Makes the changes at the office, and undoes them. */
+  async function undone({ cluster, office, settle }, change) {
     const since = new Date(cluster.now);
-    await atOffice.delete('12');
+    await change();
     await settle();
     await office.undo({ prefix: 'room/', since });
     await settle();
-    await save(opened, { allergy: 'nuts' });
-    expect(await agreed()).toEqual([{ guest: 'Kim' }, 1]);
+  }
 
+  test.each([0, 3 * HOUR])('applies %i ms after an undo of the delete, also of a second one', async (waitMs) => {
+    const hotel = await withKim();
+    const { opened, save, atOffice, settle, agreed } = hotel;
+    for (const field of ['first', 'second']) {
+      await undone(hotel, () => atOffice.delete('12'));
+      await settle(waitMs);
+      await save(opened, { [field]: true });
+      await settle();
+    }
+    expect(await agreed()).toEqual([{ guest: 'Kim', first: true, second: true }, 0]);
+  });
+
+  test('applies after an undo of the delete, if the record is older than its history', async () => {
+    const hotel = await withKim();
+    const { opened, save, atOffice, settle, agreed } = hotel;
+    await settle(15 * DAY);
+    await undone(hotel, () => atOffice.delete('12'));
+    await save(opened, { allergy: 'nuts' });
+    expect(await agreed()).toEqual([{ guest: 'Kim', allergy: 'nuts' }, 0]);
+  });
+
+  test.each([MINUTE, 15 * DAY])('leaves the next guest alone, whose delete is undone after %i ms', async (waitMs) => {
+    const hotel = await withKim();
+    const { opened, save, checkIn, atOffice, settle, agreed } = hotel;
+    await checkIn({ guest: 'Lou' });
+    await settle(waitMs);
+    await undone(hotel, () => atOffice.delete('12'));
+    await save(opened, { allergy: 'nuts' });
+    expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
+  });
+
+  test.each([true, false])(
+    'leaves the last guest alone, whom an undo has brought back (vacant: %s)',
+    async (isVacant) => {
+      const hotel = await withKim();
+      const { read, save, checkIn, atOffice, settle, agreed } = hotel;
+      let ofLou = null;
+      await undone(hotel, async () => {
+        await checkIn({ guest: 'Lou' });
+        await settle();
+        ofLou = await read();
+        if (isVacant) await atOffice.delete('12');
+      });
+      await save(ofLou, { allergy: 'nuts' });
+      expect(await agreed()).toEqual([{ guest: 'Kim' }, 1]);
+    },
+  );
+
+  test('can be restored onto the next guest', async () => {
+    const { opened, save, checkIn, atOffice, settle, agreed } = await withKim();
+    await checkIn({ guest: 'Kim', nights: 2 });
+    await settle();
+    await save(opened, { allergy: 'nuts' });
+    await settle();
     const [{ lost }] = await atOffice.conflicts().toArray();
     await atOffice.restore('12', lost.stamp);
-    expect(await agreed()).toEqual([{ guest: 'Kim', allergy: 'nuts' }, 0]);
+    expect(await agreed()).toEqual([{ guest: 'Kim', nights: 2, allergy: 'nuts' }, 0]);
   });
 });
 
@@ -324,7 +451,7 @@ test.each(Array.from({ length: 30 }, (_, n) => FIRST_SEED + n))(
       } else if (action === 'open') {
         const rooms = pick(writers);
         const opened = await rooms.get('12');
-        if (opened !== undefined) forms.push({ rooms, opened });
+        if (opened !== undefined) forms.push({ rooms, opened: pick([opened, structuredClone(opened)]) });
       } else if (forms.length > 0) {
         const { rooms, opened } = pick(forms);
         await rooms.save('12', opened, { ...opened, [`note${step}`]: true });

@@ -1,5 +1,6 @@
 import { compareKeys } from '../../base/ids.js';
 import { countBefore, SortedMap } from '../../base/maps.js';
+import { BEFORE_ANY_RECORD } from '../../base/state-machine.js';
 import type { KvFolding } from '../../kv/machine/kv-folding.js';
 import type { Entry, WireOperation } from '../protocol/messages.js';
 import { isIn, type Range } from './pages.js';
@@ -32,9 +33,6 @@ export interface KeyWrites {
   /** The latest accept time of the first state that includes all parts; 0 until there is one. */
   settlement: { time: number };
 }
-
-/** An accept time before any record. */
-const ENDED = 1;
 
 /** The pending operations on each key, in order. */
 export class PendingKeys {
@@ -87,9 +85,9 @@ export class PendingKeys {
     // Another tab's write precedes those that this tab has not stored yet.
     if (at < writes.parts.length) writes.previews = [null, null];
     writes.parts.splice(at, 0, part);
-    writes.isReplaced ||= part.operation.kind === 'put' || part.operation.kind === 'delete';
+    writes.isReplaced ||= isDeciding(part);
     if (part.operation.kind === 'delete') {
-      writes.settlement.time = ENDED;
+      writes.settlement.time = BEFORE_ANY_RECORD;
       writes.settlement = { time: 0 };
     }
     if (part.operation.kind === 'merge' && part.operation.reads?.length) this.#reading.add(key);
@@ -156,6 +154,11 @@ export class PendingKeys {
     this.#sorted.delete(key);
     this.#reading.delete(key);
   }
+}
+
+/** True for a put or delete. */
+export function isDeciding({ operation: { kind } }: PendingPart): boolean {
+  return kind === 'put' || kind === 'delete';
 }
 
 /** Counts the leading items whose numbers are at most `number`. */

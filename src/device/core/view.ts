@@ -12,7 +12,7 @@ import { fromData, fromWire, isUnder } from '../protocol/values.js';
 import { isLoaded } from './meta.js';
 import type { Pages, Range } from './pages.js';
 import type { WirePatch } from './patch-context.js';
-import { countUpTo, type PendingPart, type Preview } from './pending-keys.js';
+import { countUpTo, isDeciding, type PendingPart, type Preview } from './pending-keys.js';
 import type { Store } from './store.js';
 
 /** A merge is previewed only if the keys that it reads lead through at most this many other pending merges. */
@@ -196,10 +196,6 @@ export class View {
     const value = form ? fittedPatch(operation.value, form, preview.folding.value()) : operation.value;
     preview.folding.apply({ ...operation, value, exact: true }, made, readings);
   }
-}
-
-function isDeciding({ operation: { kind } }: PendingPart): boolean {
-  return kind === 'put' || kind === 'delete';
 }
 
 /** Merges ascending entries with the pending keys, which come in the order of the result. */

@@ -1,12 +1,13 @@
 import { bytesOf, isBytes, sameBytes } from '../../base/byte-codec.js';
 import { leavesOf } from '../../base/fields.js';
 import { hashText } from '../../base/hash.js';
+import { BEFORE_ANY_RECORD } from '../../base/state-machine.js';
 import type { UndoSelection } from '../core/messages/kept-history.js';
 import { dateOf, nameOperation } from '../core/model/write.js';
 import { HYBRID_TICKS_PER_MS } from '../core/time/clock.js';
 import { objectIn, patchBetween } from '../machine/json-fields.js';
 import { checkOperation, type KvOperation, kvMachine } from '../machine/kv.js';
-import { dismissed, isPatch, PATCH_EXISTING } from '../machine/kv-conflicts.js';
+import { dismissed, isPatch, needsRecord, PATCH_EXISTING } from '../machine/kv-conflicts.js';
 import { fieldsOf } from '../machine/kv-fields.js';
 import { REVISION_BYTES } from './limits.js';
 import { applyStep, areSameStates, expiryIn, foldSteps, type Step, stateAt, stepsOf, valueIn } from './replay.js';
@@ -139,7 +140,25 @@ export class KeyUndo {
     for (const { operation } of increments) actual.apply(operation, today);
     if (increments.length === ids.size && sameBytes(actual.value(), valueIn(to) ?? bytesOf('0')))
       return { inverses: increments, superseded };
-    return { inverses: [{ operation: operationBetween(from, to, today), undoes: [...ids], attempt }], superseded };
+    return { inverses: [{ operation: this.#inverse(from, to, start, ids), undoes: [...ids], attempt }], superseded };
+  }
+
+  /**
+   * A deleted record returns as itself, so its open forms still apply. One that takes the place of its successor is a new record,
+   * so the forms of that do not (core/keys/record-life.ts).
+   */
+  #inverse(from: KvOperation, to: KvOperation, start: number, ids: ReadonlySet<number>): KvOperation {
+    let last = { at: -1, bornAt: BEFORE_ANY_RECORD };
+    for (const [at, { revision, write, isEffective }] of this.#steps.entries()) {
+      // A checkpoint does not say when its record began.
+      const bornAt = revision === null ? write.acceptTime : (write.bornAt ?? 0);
+      if (isEffective && !needsRecord(write.operation) && bornAt > last.bornAt) last = { at, bornAt };
+    }
+
+    const isReplacing = ids.has(this.#ids[last.at] as number);
+    const operation = operationBetween(from, to, this.#stored.today, isReplacing);
+    if (operation.kind === 'put' && isReplacing) return { ...operation, formTime: Number.POSITIVE_INFINITY };
+    return operation.kind === 'putIfAbsent' && last.at < start ? { ...operation, formTime: last.bornAt } : operation;
   }
 
   /**
@@ -220,7 +239,7 @@ function slotsIn(operation: KvOperation): readonly string[] {
 }
 
 /** The weakest operation that turns one state into the other, so that a concurrent edit survives it if it can. */
-function operationBetween(from: KvOperation, to: KvOperation, today: number): KvOperation {
+function operationBetween(from: KvOperation, to: KvOperation, today: number, isReplacing: boolean): KvOperation {
   const current = valueIn(from);
   const value = valueIn(to);
   const expires = expiryIn(to);
@@ -235,5 +254,6 @@ function operationBetween(from: KvOperation, to: KvOperation, today: number): Kv
     ? { kind: 'merge', procedure: PATCH_EXISTING, value: bytesOf(patch), expects: null }
     : { kind: 'merge', procedure: 'first-wins@1', value, expects: current };
   // A merge keeps the expiry, and has the limit of one value.
-  return expires === expiryIn(from) && checkOperation(merge) === null ? merge : { kind: 'put', value, ...lasting };
+  const isEnough = !isReplacing && expires === expiryIn(from) && checkOperation(merge) === null;
+  return isEnough ? merge : { kind: 'put', value, ...lasting };
 }

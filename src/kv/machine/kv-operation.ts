@@ -8,6 +8,11 @@ export interface Lasting {
   readonly expires?: number;
 }
 
+interface Returning {
+  /** For an undo: the accept time at which the record began, or infinity for a new one. The log keeps it as `bornAt`. */
+  readonly formTime?: number;
+}
+
 /** How a merge adapts to the value that it finds at its position in the order (kv-fitting.ts). */
 export interface Fit {
   /** For a saved form: the edited value, of which only the objects that the patch changes are needed. */
@@ -22,7 +27,7 @@ export interface Fit {
 
 export type KvOperation =
   /** Sets the value unconditionally. */
-  | ({ readonly kind: 'put'; readonly value: Uint8Array } & Lasting)
+  | ({ readonly kind: 'put'; readonly value: Uint8Array } & Lasting & Returning)
   /** Removes the key. */
   | { readonly kind: 'delete' }
   /** Adds to a decimal number; an absent key counts as 0. `by` is a safe integer. */
@@ -33,7 +38,7 @@ export type KvOperation =
   | { readonly kind: 'setAdd'; readonly member: string }
   | { readonly kind: 'setRemove'; readonly member: string }
   /** Sets the value if the key is absent. */
-  | ({ readonly kind: 'putIfAbsent'; readonly value: Uint8Array } & Lasting)
+  | ({ readonly kind: 'putIfAbsent'; readonly value: Uint8Array } & Lasting & Returning)
   /**
    * Sets the value if the key matches `expects`. Otherwise, or if `expects` is null, the procedure (`name@version`)
    * computes the result. It also receives the values of the keys in `reads`.

@@ -1,4 +1,5 @@
 import { MARK_KEYS } from '../../../base/device-id.js';
+import { BEFORE_ANY_RECORD } from '../../../base/state-machine.js';
 import { firstIn } from '../keys/base-rivals.js';
 import { startOf, type ValueUnder } from '../keys/key-history.js';
 import type { WindowedLog } from '../keys/key-window.js';
@@ -29,14 +30,16 @@ export function withBirth<Op, Value>(log: BirthLog<Op, Value>, write: Write<Op>,
   if (mayJump !== true || !(machine.isRecord(operation) || machine.isPatch(operation))) return write;
   if (write.overruled === true || key.startsWith(MARK_KEYS)) return write;
 
-  const bornAt = machine.needsRecord(operation) ? birthOfPatched(log, key) : birthOfCreated(log, write);
+  const bornAt = machine.needsRecord(operation)
+    ? birthOfPatched(log, key)
+    : (write.bornAt ?? birthOfCreated(log, write));
   if (bornAt === undefined || !mayTime()) return write;
   return withCausality(write, { bornAt: Math.min(bornAt, write.bornAt ?? acceptTime) });
 }
 
 /**
  * A form may stay open while its replica receives the next record. This gives its save the `bornAt` of the record that it
- * shows, whose last change was at the accept time `formTime`.
+ * shows, whose last change was at the accept time `formTime`. An undo states the `bornAt` of its record.
  */
 export function withBirthOfForm<Op, Value>(
   log: BirthLog<Op, Value>,
@@ -46,14 +49,15 @@ export function withBirthOfForm<Op, Value>(
 ): Write<Op> {
   const { machine, mayJump } = log.rules;
   const { key, operation, acceptTime } = write;
-  if (mayJump !== true || !machine.needsRecord(operation) || !mayTime()) return write;
+  if (mayJump !== true || !(machine.needsRecord(operation) || machine.isRecord(operation)) || !mayTime()) return write;
+  if (machine.isRecord(operation)) return withCausality(write, { bornAt: Math.min(formTime, acceptTime) });
 
   // That change may itself be a save of a replica that was cut off, and later than the next record.
   const last = findLast(log.storage.view(key), () => true, formTime);
   const known = last?.acceptTime === formTime && machine.needsRecord(last.operation) ? last.bornAt : undefined;
   const isCompactedFailure = (it: Conflict<Op>): boolean =>
     it.lost.stamp.acceptTime === formTime && it.rule === 'inapplicable' && machine.needsRecord(it.operation);
-  const bornAt = log.ledger.on(key).some(isCompactedFailure) ? 1 : (known ?? formTime);
+  const bornAt = log.ledger.on(key).some(isCompactedFailure) ? BEFORE_ANY_RECORD : (known ?? formTime);
   return withCausality(write, { bornAt: Math.min(bornAt, acceptTime) });
 }
 

@@ -277,6 +277,19 @@ describe.each(WRITERS)('the form of a %s', (writer) => {
     expect(await agreed()).toEqual([{ guest: 'Lou' }, 1]);
   });
 
+  test.each([
+    [19, { guest: 'Lou' }],
+    [45, { guest: 'Lou', allergy: 'nuts' }],
+  ])('recognizes its copy within the limit: after reads of %i times 100 kB, the room has %j', async (count, room) => {
+    const { opened, save, rooms, atOffice, checkIn, settle, agreed } = await withKim();
+    await checkIn({ guest: 'Lou' });
+    for (let n = 0; n < count; n++) await atOffice.put(`plan/${n}`, { drawing: 'x'.repeat(100_000) });
+    await settle();
+    await rooms.scan().toArray();
+    await save(structuredClone(opened), { allergy: 'nuts' });
+    expect((await agreed())[0]).toEqual(room);
+  });
+
   test('applies if it uses one object for the edits of each guest', async () => {
     const { opened, rooms, read, atOffice, checkIn, settle, agreed } = await withKim();
     const edited = { ...opened, nights: 1 };

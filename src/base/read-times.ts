@@ -3,7 +3,7 @@ import { bytesOf, textOf } from './byte-codec.js';
 /*
  * `save` gets only the value that a form has opened with, and a value does not name its record. So each object that a read
  * returns remembers when it was last changed. A record that was created after that time is another one
- * (kv/core/keys/record-life.ts).
+ * (kv/core/keys/record-life.ts). A copy or proxy remembers nothing, so it is looked up by its content among the last reads.
  */
 
 /** An accept time; 0 if it is unknown. A value that a device's pending write has created gets its time later. */
@@ -39,12 +39,6 @@ class Sighted extends Adopting {
 /** For the objects that take no further field, such as those that a schema has frozen. */
 const FROZEN = new WeakMap<object, Sighting>();
 
-/** Notes where an object comes from. */
-function sight(value: object, sighting: Sighting): void {
-  if (Object.isExtensible(value)) Sighted.set(value, sighting);
-  else FROZEN.set(value, sighting);
-}
-
 /** Undefined unless a read of this key has returned the very object. */
 function sightingOf(value: object, key: string): Sighting | undefined {
   const sighting = FROZEN.get(value) ?? Sighted.get(value);
@@ -66,7 +60,7 @@ interface Version extends Sighting {
   readonly earlier: Version | undefined;
 }
 
-/** The reads of a client, device or embedded replica. A copy or proxy of an object is recognized by its content. */
+/** The reads of a store: a client, device or embedded replica. */
 export class ReadTimes {
   static readonly #byStore = new WeakMap<object, ReadTimes>();
   /** By key, in two generations. The older one is dropped when the newer one is full. */
@@ -82,7 +76,8 @@ export class ReadTimes {
   /** Notes the value that a read has decoded from these bytes, and returns it. */
   note<V>(value: V, bytes: Uint8Array, sighting: Sighting): V {
     if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
-    sight(value, sighting);
+    if (Object.isExtensible(value)) Sighted.set(value, sighting);
+    else FROZEN.set(value, sighting);
     const json = bytes[0] === OPENING_BRACE ? textOf(bytes) : null;
     if (json === null) return value;
 

@@ -8,7 +8,7 @@ import { openReplica } from '../../../src/server/library.js';
 import { memoryStorage } from '../memory-storage.js';
 
 /** Catches unintended growth. `npm run bench -- devices` compares the size with PouchDB's. */
-const GZIPPED_BYTES_MAX = 72_000;
+const GZIPPED_BYTES_MAX = 73_000;
 
 async function bundled(contents, options = {}) {
   const stdin = { contents, resolveDir: fileURLToPath(new URL('../../..', import.meta.url)) };

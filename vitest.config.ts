@@ -112,7 +112,8 @@ export default defineConfig(({ mode }) => ({
     ...(mode === 'short' && { reporters: ['minimal'] }),
     provide: { certificates },
     // These timeouts catch only hangs. They exceed the tests' own timeouts, whose failures name the missing event.
-    testTimeout: 300_000,
+    // In the nightly run, a search may get only a fifth of a core.
+    testTimeout: mode === 'long' ? 1_200_000 : 300_000,
     hookTimeout: 300_000,
     // On a busy machine, a single attempt can outlast the default of one second.
     expect: { poll: { timeout: 60_000 } },

@@ -87,7 +87,8 @@ const REST_MS = 1_500;
  * window: a write that is accepted twice further apart than that may take effect twice.
  */
 const PAUSE_MS_MAX = 1_500;
-const CLOCK_STEP_MS_MAX = 700;
+/** If two clocks differ by over a second, a write's date differs from its stamp. The history records only the stamp. */
+const CLOCK_STEP_MS_MAX = 450;
 const RETIRED_MS_MAX = 1_500;
 
 /** The whole fault schedule, drawn from the seed alone. */

@@ -144,6 +144,8 @@ describe('damage does not spread', () => {
     rmSync(join(shop.folder, 'c'), { recursive: true, maxRetries: 5 });
     shop.words.push('--new-incarnation');
     await shop.restart('c');
+    // A new member copies from a follower, and the large writes may have caused an election.
+    await shop.lead('a');
     const replace = async () => (await shop.barista('group', 'replace', 'c', '--by', shop.addressOf('c'))).status;
     await expect.poll(replace, SOON).toBe(0);
     await shop.expectRepaired('b', ['pay 1000']);

@@ -76,7 +76,7 @@ describeLong('in the long run', () => {
       await site.must(['backup', file], ['a']);
       for (const key of ['w/changed', 'w/new']) await keys.put(key, 'later');
       const copy = new Map();
-      const watch = keys.watch('w/', { deep: true, from: 'start', timeoutMs: 120_000 });
+      const watch = keys.watch('w/', { recursive: true, from: 'start', timeoutMs: 120_000 });
       const loop = (async () => {
         for await (const { path, value } of watch) value === undefined ? copy.delete(path) : copy.set(path, value);
       })();
@@ -137,7 +137,7 @@ describeLong('in the long run', () => {
     await site.move(['c']);
     await writeAll(site, 'two');
     await site.start(['c'], AS_COPY);
-    for (const words of [['found'], ['rescue', '--yes']]) {
+    for (const words of [['init'], ['rescue', '--yes']]) {
       expect(await site.run(['group', ...words], ['c'])).toMatchObject({ error: expect.stringContaining('ERR_GROUP') });
     }
     await site.must(['group', 'replace', 'c', '--by', site.at('c')], ['a', 'b']);
@@ -155,7 +155,7 @@ describeLong('in the long run', () => {
     await writeAll(site, 'two');
     await site.must(['restore', file, '--data-dir', site.dataDir('b'), '--id', 'b']);
     await site.start(['b']);
-    expect(await site.run(['group', 'found'], IDS)).toMatchObject({ error: expect.stringContaining('ERR_GROUP') });
+    expect(await site.run(['group', 'init'], IDS)).toMatchObject({ error: expect.stringContaining('ERR_GROUP') });
     await site.must(['group', 'replace', 'b', '--by', site.at('b')], ['a', 'c']);
     await expectWorking(site, ['one', 'two']);
   });
@@ -176,7 +176,7 @@ describeLong('in the long run', () => {
     await site.start(['b', 'c']);
     for (const id of ['b', 'c']) await site.admitted(id);
     // Two empty replicas would outvote the one that has the data.
-    expect(await site.run(['group', 'found'], IDS)).toMatchObject({ error: expect.stringContaining('ERR_GROUP') });
+    expect(await site.run(['group', 'init'], IDS)).toMatchObject({ error: expect.stringContaining('ERR_GROUP') });
     for (const id of ['b', 'c']) await site.must(['group', 'add', site.at(id)], ['a']);
     await expectWorking(site, ['one']);
   });

@@ -110,7 +110,7 @@ test('two replicas that one program opens under one id in the same millisecond h
 });
 
 onlyLong('no write is lost by two on images of one disk, of which neither tells that it is a copy', async () => {
-  const hub = await open({ id: 'hub' });
+  const hub = await open({ id: 'hub', dataDir: join(folder, 'hub') });
   const peers = [nameOf(hub)];
   const [original, image] = ['original', 'image'].map((name) => join(folder, name)) as [string, string];
   const first = await open({ id: 'till', dataDir: original, peers });

@@ -18,21 +18,24 @@ async function play(seed) {
   /** The tickets that guests were given. */
   let sold = 0;
   let lastId = 0;
+  // A quarter of the runs also lose disks.
+  const erases = seed % 4 === 0;
+  // A till that has lost its disk may be cut off during its first sync. It has no quota, so its refusal loses no sale.
+  const unlessBehind = (call) =>
+    call.catch((error) => (erases && error.code === 'ERR_BEHIND' ? false : Promise.reject(error)));
   const sell = async (till, count) => {
-    const isSold = await till.sell('gala', `${++lastId}`, count);
+    const isSold = await unlessBehind(till.sell('gala', `${++lastId}`, count));
     if (isSold) sold += count;
     expect(sold, 'no ticket is sold twice').toBeLessThanOrEqual(TICKETS);
     return isSold;
   };
-  // A quarter of the runs also lose disks.
-  const erases = seed % 4 === 0;
 
   for (let step = 0; step < 60; step++) {
     const [at, kind] = [below(cluster, IDS.length), below(cluster, 10)];
     const act = (till) => {
       const action = below(cluster, 10);
       if (action < 2) return sell(till, 1 + below(cluster, 2));
-      return action < 5 ? till.ask('gala', 1 + below(cluster, 4)) : till.share('gala', below(cluster, 3));
+      return unlessBehind(action < 5 ? till.ask('gala', 1 + below(cluster, 4)) : till.share('gala', below(cluster, 3)));
     };
     // Two clerks use one till at the same time.
     if (kind < 4) await Promise.all([tills[at], openTill(replicas[at])].map(act));
@@ -65,12 +68,8 @@ test.each(seedsOf(searchLength('BARISTA_RECIPE_RUNS', 8, 1_000)))('no ticket is 
 
 test('a till that is catching up shares nothing', () => play(1013782212));
 
-// A till that has lost its disk is cut off during its first sync. It has no quota, so the refusal loses no sale.
-for (const seed of [581880964, 533448816]) {
-  onlyLong(`a till that is catching up may refuse a call: seed ${seed}`, () =>
-    expect(play(seed)).rejects.toMatchObject({ code: 'ERR_BEHIND' }),
-  );
-}
+for (const seed of [581880964, 104112188])
+  onlyLong(`a till that is catching up may refuse a call: seed ${seed}`, () => play(seed));
 
 test('repeated and invalid calls change nothing', async () => {
   const cluster = createCluster();

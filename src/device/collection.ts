@@ -1,5 +1,6 @@
 import { bytesOf } from '../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
+import { ReadTimes } from '../base/read-times.js';
 import { keyRangeOf } from '../client/query/order.js';
 import { QueryableCollection } from '../client/query/queryable.js';
 import { checkOptions, type OptionNames } from '../client/session/call-options.js';
@@ -52,11 +53,13 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
   readonly part: Parts;
   readonly #core: DeviceCore;
   readonly #codec: ValueCodec<V>;
+  readonly #reads: ReadTimes;
 
   constructor(core: DeviceCore, prefix: string, codec: ValueCodec<V>, part: Parts) {
     super(queriesOf(core), prefix, codec);
     this.#core = core;
     this.#codec = codec;
+    this.#reads = ReadTimes.of(queriesOf(core));
     this.part = part;
   }
 
@@ -180,7 +183,7 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
   }
 
   #valueOf({ key, value, changedAt }: Shown): V {
-    return this.noted(decodeValue(this.#codec, key, value), value, { key, changedAt });
+    return this.#reads.note(decodeValue(this.#codec, key, value), value, { key, changedAt });
   }
 
   /** Skips the items that the codec cannot read, and reports them. */

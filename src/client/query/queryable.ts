@@ -1,5 +1,5 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
-import { ReadTimes, type Sighting } from '../../base/read-times.js';
+import { ReadTimes } from '../../base/read-times.js';
 import type { Cancel } from '../../base/time.js';
 import { onAbort } from '../on-abort.js';
 import { checkOptions, type OptionNames } from '../session/call-options.js';
@@ -27,7 +27,7 @@ import { LiveRows } from './live-rows.js';
 import { type Follow, liveStore } from './live-store.js';
 import { keyRangeOf, listingOf, rankOf, type Selector, selectorOf } from './order.js';
 import type { Queries } from './queries.js';
-import type { Extent, State } from './source.js';
+import type { Extent, State, Stored } from './source.js';
 import { type Ordering, Table, UNORDERED } from './table.js';
 
 /** The most invalid entries that one result warns about. */
@@ -190,7 +190,7 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
     const { table, selector } = plan;
     const rows = new LiveRows<V>(table, plan.query.reverse === true, {
       decode: (...entry) => this.#decode(...entry),
-      note: (value, stored) => this.noted(value, stored.value, stored),
+      note: (value, stored) => this.#noted(value, stored),
     });
     const follow = this.#follow(
       plan,
@@ -225,7 +225,7 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
       const row = decoded.get(value) ?? this.#decode(key, value, false);
       decoded.set(value, row);
       if (row instanceof BaristaError) invalid.push([key, row]);
-      return this.noted((row as Row<V>).value, value, stored);
+      return this.#noted((row as Row<V>).value, stored);
     };
     return this.#follow({ table, owns: true, query: { onInvalid: 'fail', partial } }, compute, Object.is);
   }
@@ -271,8 +271,8 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
   }
 
   /** Notes the read of a value, on which a form may open. */
-  protected noted(value: V, bytes: Uint8Array, sighting: Sighting): V {
-    return ReadTimes.of(this.#local).note(value, bytes, sighting);
+  #noted(value: V, stored: Stored): V {
+    return ReadTimes.of(this.#local).note(value, stored.value, stored);
   }
 
   #decode(key: string, bytes: Uint8Array, pending: boolean): Row<V> | BaristaError {

@@ -10,8 +10,8 @@ import { until } from '../hub/until.js';
 import { lastRelease } from './releases/released.js';
 
 const RATE = 50_000;
-/** Only shows that data moves: a busy machine is slower than the limit. paused-links.heavy.test.ts has the exact rate. */
-const LEAST_RATE = 2_000;
+/** What an idle link stays below. A busy machine is slower than the limit, so paused-links.heavy.test.ts has the exact rate. */
+const IDLE_RATE = 2_000;
 /** Received bytes may run ahead by a second and a batch, which counts within a measurement of four. */
 const MOST_RATE = 1.5 * RATE;
 const BIN = 'dist/src/bin/main.cjs';
@@ -50,12 +50,14 @@ function photoArrives(replica) {
   return until('the photo has arrived', async () => (await (await photos.get('1'))?.bytes())?.length === PHOTO_BYTES);
 }
 
-/** The rate of a link in one direction, over four seconds. */
-async function rateAt(shop, direction, peer = 'office') {
+/** The rate of a link in one direction, over four seconds or until `leastBytes` have moved. */
+async function rateAt(shop, direction, { peer = 'office', leastBytes = RATE } = {}) {
+  const bytes = async () => (await linkOf(shop, peer)).traffic[direction];
   await sleep(1_500);
-  const [before, begunAt] = [(await linkOf(shop, peer)).traffic[direction], performance.now()];
+  const [before, begunAt] = [await bytes(), performance.now()];
   await sleep(4_000);
-  return (1_000 * ((await linkOf(shop, peer)).traffic[direction] - before)) / (performance.now() - begunAt);
+  await until('data moves', async () => (await bytes()) >= before + leastBytes);
+  return (1_000 * ((await bytes()) - before)) / (performance.now() - begunAt);
 }
 
 describe.concurrent('a throttle at the shop', () => {
@@ -69,9 +71,7 @@ describe.concurrent('a throttle at the shop', () => {
     await shop.throttle('office', { bytesPerSecond: RATE });
     const [sender, receiver] = direction === 'sentBytes' ? [shop, office] : [office, shop];
     await fill(sender, count, bytes);
-    const rate = await rateAt(shop, direction);
-    expect(rate).toBeLessThan(MOST_RATE);
-    expect(rate).toBeGreaterThan(LEAST_RATE);
+    expect(await rateAt(shop, direction)).toBeLessThan(MOST_RATE);
     expect(await linkOf(shop, 'office')).toMatchObject({
       lastError: null,
       throttle: { bytesPerSecond: RATE, paused: false },
@@ -88,18 +88,14 @@ describe.concurrent('a throttle at the shop', () => {
   test.for(['sentBytes', 'receivedBytes'])('limits the %s of attachments', async (direction, context) => {
     const { office, shop } = await openShop(context, { throttle: { office: { bytesPerSecond: RATE } } });
     await (direction === 'sentBytes' ? shop : office).session().attachments('photo/').put('1', randomBytes(3_000_000));
-    const rate = await rateAt(shop, direction);
-    expect(rate).toBeLessThan(MOST_RATE);
-    expect(rate).toBeGreaterThan(LEAST_RATE);
+    expect(await rateAt(shop, direction)).toBeLessThan(MOST_RATE);
   });
 
   test('limits and counts an attachment that the peer pushes', async (context) => {
     const { office, shop } = await openShop(context, BEHIND_NAT);
     await office.throttle('shop', { bytesPerSecond: RATE });
     await putPhoto(shop);
-    const rate = await rateAt(office, 'receivedBytes', 'shop');
-    expect(rate).toBeLessThan(MOST_RATE);
-    expect(rate).toBeGreaterThan(LEAST_RATE);
+    expect(await rateAt(office, 'receivedBytes', { peer: 'shop' })).toBeLessThan(MOST_RATE);
 
     await office.throttle('shop', { bytesPerSecond: null });
     await photoArrives(office);
@@ -114,8 +110,8 @@ describe.concurrent('a throttle at the shop', () => {
       Math.min(sentBytes - before.sentBytes, receivedBytes - before.receivedBytes);
     await until('both have begun', async () => least(await traffic()) > RATE);
     const before = await traffic();
-    await sleep(3_000);
-    expect(least(await traffic(), before)).toBeGreaterThan(RATE / 2);
+    await until('both have advanced', async () => least(await traffic(), before) > RATE);
+    expect(Math.max(...Object.values(await traffic()))).toBeLessThan(PHOTO_BYTES / 2);
   });
 
   test('limits, counts and pauses the attachments that an office of the last release fetches, and no others', async (context) => {
@@ -123,9 +119,7 @@ describe.concurrent('a throttle at the shop', () => {
     const { office, till, shop, dataDir } = await openShop(context, {}, released.openReplica);
     await shop.throttle('office', { bytesPerSecond: RATE });
     await putPhoto(shop);
-    const rate = await rateAt(shop, 'sentBytes');
-    expect(rate).toBeLessThan(MOST_RATE);
-    expect(rate).toBeGreaterThan(LEAST_RATE);
+    expect(await rateAt(shop, 'sentBytes')).toBeLessThan(MOST_RATE);
 
     // The office is in the middle of a turn. The till and the backup call from the same host.
     await shop.throttle('office', { paused: true, bytesPerSecond: null });
@@ -167,7 +161,7 @@ describe.concurrent('a throttle at the shop', () => {
     await fill(shop, 1, 800_000);
     await until('the upload runs', async () => (await sent()) > before + 15_000);
     await shop.throttle('office', { paused: true });
-    expect(await rateAt(shop, 'sentBytes')).toBeLessThan(LEAST_RATE);
+    expect(await rateAt(shop, 'sentBytes', { leastBytes: 0 })).toBeLessThan(IDLE_RATE);
     const link = context.expect.poll(() => linkOf(office, 'shop'), { timeout: 20_000 });
     await link.toMatchObject({ pausedByPeer: true });
 

@@ -458,3 +458,8 @@ export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
 export function isBytes(value: unknown): value is Uint8Array {
   return ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === 'Uint8Array';
 }
+
+/** True if the bytes begin like a JSON object. */
+export function beginsObject(bytes: Uint8Array): boolean {
+  return bytes[0] === 0x7b;
+}

@@ -1,9 +1,10 @@
-import { bytesOf, textOf } from './byte-codec.js';
+import { beginsObject, bytesOf, textOf } from './byte-codec.js';
 
 /*
  * `save` gets only the value that a form has opened with, and a value does not name its record. So each object that a read
  * returns remembers when it was last changed. A record that was created after that time is another one
  * (kv/core/keys/record-life.ts). A copy or proxy remembers nothing, so it is looked up by its content among the last reads.
+ * A form that leaves the process carries the time itself, as its version.
  */
 
 /** An accept time; 0 if it is unknown. A value that a device's pending write has created gets its time later. */
@@ -53,7 +54,6 @@ function timeOf({ changedAt }: Sighting): number {
 const REMEMBERED_MAX = 2 ** 21;
 /** What a record counts beside its key and text. */
 const OVERHEAD = 100;
-const OPENING_BRACE = 0x7b;
 
 interface Version extends Sighting {
   readonly json: string;
@@ -78,7 +78,7 @@ export class ReadTimes {
     if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
     if (Object.isExtensible(value)) Sighted.set(value, sighting);
     else FROZEN.set(value, sighting);
-    const json = bytes[0] === OPENING_BRACE ? textOf(bytes) : null;
+    const json = beginsObject(bytes) ? textOf(bytes) : null;
     if (json === null) return value;
 
     const { key, changedAt } = sighting;
@@ -90,17 +90,23 @@ export class ReadTimes {
     return value;
   }
 
+  /** The accept time of the last change that a value shows; undefined if no remembered read has returned it or its content. */
+  versionOf(key: string, value: unknown, hasContent: (record: Uint8Array) => boolean): number | undefined {
+    const sighting = sightingOf(Object(value), key) ?? this.#find(key, hasContent);
+    return sighting && timeOf(sighting);
+  }
+
   /**
    * Finds the read on which a form has opened. `isOpened` tells whether a record has the content of `opened`. The result gives
    * the accept time of the last change that the form shows, from the record that its writer has now.
    */
   changeTimeOf(
     key: string,
-    { opened, edited }: { readonly opened: unknown; readonly edited: unknown },
+    { opened, edited, version }: { readonly opened: unknown; readonly edited: unknown; readonly version: number },
     editedJson: string,
     isOpened: (record: Uint8Array) => boolean,
   ): ((record: Uint8Array | undefined) => number) | undefined {
-    const own = sightingOf(Object(opened), key);
+    const own = version > 0 ? { key, changedAt: version } : sightingOf(Object(opened), key);
     const sighting = own ?? this.#find(key, isOpened);
     if (sighting === undefined) return undefined;
 

@@ -262,6 +262,11 @@ export interface DeviceCollection<V, Absent = undefined, Input = never> extends 
     edited: V | Input,
     options?: SaveOptions<V>,
   ): Promise<DeviceWrite | null>;
+  /**
+   * Returns the `version` with which any client or device can save a form that has opened on this value. It calls no server,
+   * and throws ERR_OPTION unless the value is from a read of the key here.
+   */
+  versionOf(key: string, opened: V): string;
   /** Asks a server for up to 1,000 conflicts of the collection, or of its keys that start with `prefix`, whoever lost them. It needs the network. */
   conflicts(options?: DeviceReadOptions & { readonly prefix?: string }): Promise<readonly DeviceConflict<V>[]>;
 }

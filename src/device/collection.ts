@@ -56,10 +56,11 @@ export class Collection<V, Parts extends CollectionParts<V> = CollectionParts<V>
   readonly #reads: ReadTimes;
 
   constructor(core: DeviceCore, prefix: string, codec: ValueCodec<V>, part: Parts) {
-    super(queriesOf(core), prefix, codec);
+    const reads = ReadTimes.of(queriesOf(core));
+    super(queriesOf(core), prefix, codec, reads);
     this.#core = core;
     this.#codec = codec;
-    this.#reads = ReadTimes.of(queriesOf(core));
+    this.#reads = reads;
     this.part = part;
   }
 

@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { expect, test } from 'vitest';
+import { json } from '../../src/client/session/json-codec.js';
 import { kvOperationCodec } from '../../src/kv/machine/kv.js';
 import { DurableStorage } from '../../src/kv/storage/durable.js';
 import { FaultyDirectory } from '../../src/lab/sim/disk/faulty-directory.js';
@@ -61,4 +62,29 @@ test('a device leaves a full server at once for one with room', async () => {
   await pad.collection('').put('sale', '1');
   await world.pass(5_000);
   expect(pad.status.pending).toBe(0);
+});
+
+test('forms that are saved while the disk is full change their own records, and no later one', async () => {
+  const world = new World();
+  const server = serverWithDisk(world, 'a');
+  const [pad, desk] = [await world.device([server]), await world.device([server])];
+  const [rooms, atDesk] = [pad, desk].map((device) => device.collection('room/', json()));
+  for (const key of ['kept', 'reused']) await atDesk.put(key, { guest: 'Kim' });
+  await world.pass(MINUTE);
+  const forms = await rooms.getMany(['kept', 'reused']);
+  await atDesk.delete('reused');
+  await atDesk.put('reused', { guest: 'Lou' });
+  await world.pass(MINUTE);
+
+  server.setFull(true);
+  for (const [key, opened] of forms) await rooms.save(key, opened, { ...opened, allergy: 'nuts' });
+  await world.pass(10 * MINUTE);
+  expect(pad.status).toMatchObject({ pending: 2, error: { code: 'ERR_STORAGE' } });
+  server.setFull(false);
+  await world.pass(2 * MINUTE);
+  expect([await atDesk.get('kept'), await atDesk.get('reused')]).toEqual([
+    { guest: 'Kim', allergy: 'nuts' },
+    { guest: 'Lou' },
+  ]);
+  expect(pad.problems.map(({ writes }) => writes[0].key)).toEqual(['room/reused']);
 });

@@ -312,6 +312,61 @@ describe.each(WRITERS)('the form of a %s', (writer) => {
     expect(await agreed()).toEqual([{ guest: 'Kim', allergy: 'nuts' }, 0]);
   });
 
+  describe.each(WRITERS)('that a %s elsewhere has opened, with its version', (reader) => {
+    /** The form goes through a browser, and its writer has never read the room. */
+    async function withForm() {
+      const hotel = await openHotel();
+      const { cluster, office, atOffice, checkIn, settle, stores } = hotel;
+      const pad = await cluster.openDevice({ user: 'pad', servers: ['office'], follow: [''] });
+      const theirs = roomsOf(reader === 'session' ? office.session() : pad);
+      await atOffice.put('12', { guest: 'Max' });
+      await checkIn({ guest: 'Kim' });
+      await settle();
+      const read = await theirs.get('12');
+      const { opened, version } = JSON.parse(JSON.stringify({ opened: read, version: theirs.versionOf('12', read) }));
+      const [store, edited] = [stores[writer], { ...opened, allergy: 'nuts' }];
+      const rooms = roomsOf(store);
+      const saves = {
+        alone: () => rooms.save('12', opened, edited, { version }),
+        'in a batch': () => store.batch([rooms.part.save('12', opened, edited, { version })]),
+      };
+      return { ...hotel, saves };
+    }
+
+    test.each([
+      ['Lou', 'alone', MINUTE],
+      ['Lou', 'in a batch', 15 * DAY],
+      ['Kim', 'alone', MINUTE],
+    ])('leaves the next guest %s alone, saved %s after %i ms', async (guest, how, waitMs) => {
+      const { saves, checkIn, settle, agreed } = await withForm();
+      await checkIn({ guest });
+      await settle(waitMs);
+      await saves[how]();
+      expect(await agreed()).toEqual([{ guest }, 1]);
+    });
+
+    test('applies beside the changes of others', async () => {
+      const { saves, atOffice, settle, agreed } = await withForm();
+      await atOffice.put('12', { guest: 'Kim', nights: 2 });
+      await atOffice.merge('12', { paid: true });
+      await settle(15 * DAY);
+      await saves.alone();
+      expect(await agreed()).toEqual([{ guest: 'Kim', nights: 2, paid: true, allergy: 'nuts' }, 0]);
+    });
+  });
+
+  test('gives a copy the version of its read, and refuses other values and versions', async () => {
+    const { rooms, opened, agreed } = await withKim();
+    expect(rooms.versionOf('12', new Proxy(opened, {}))).toBe(rooms.versionOf('12', opened));
+    expect(() => rooms.versionOf('12', { guest: 'Ada' })).toThrow('not from a recent read of "room/12"');
+    expect(() => rooms.versionOf('13', opened)).toThrow('not from a recent read of "room/13"');
+    for (const version of ['', 'undefined', '-1', '1e3', '9'.repeat(20), 7, null]) {
+      const saving = rooms.save('12', opened, { guest: 'Ada' }, { version });
+      await expect(saving).rejects.toMatchObject({ code: 'ERR_OPTION' });
+    }
+    expect(await agreed()).toEqual([{ guest: 'Kim' }, 0]);
+  });
+
   /** Makes the changes at the office, and undoes them. */
   async function undone({ cluster, office, settle }, change) {
     const since = new Date(cluster.now);
@@ -368,6 +423,22 @@ describe.each(WRITERS)('the form of a %s', (writer) => {
       expect(await agreed()).toEqual([{ guest: 'Kim' }, 1]);
     },
   );
+
+  test('is listed if it has opened on an import that is then undone, and can be restored', async () => {
+    const hotel = await withKim();
+    const { read, save, checkIn, atOffice, settle, agreed } = hotel;
+    let imported = null;
+    await undone(hotel, async () => {
+      await checkIn({ guest: 'Kim', source: 'import' });
+      await settle();
+      imported = await read();
+    });
+    await save(imported, { allergy: 'nuts' });
+    expect(await agreed()).toEqual([{ guest: 'Kim' }, 1]);
+    const [{ lost }] = await atOffice.conflicts().toArray();
+    await atOffice.restore('12', lost.stamp);
+    expect(await agreed()).toEqual([{ guest: 'Kim', allergy: 'nuts' }, 0]);
+  });
 
   test('can be restored onto the next guest', async () => {
     const { opened, save, checkIn, atOffice, settle, agreed } = await withKim();

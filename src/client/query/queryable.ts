@@ -1,5 +1,5 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
-import { ReadTimes } from '../../base/read-times.js';
+import type { ReadTimes } from '../../base/read-times.js';
 import type { Cancel } from '../../base/time.js';
 import { onAbort } from '../on-abort.js';
 import { checkOptions, type OptionNames } from '../session/call-options.js';
@@ -8,6 +8,7 @@ import { checkedMs } from '../session/deadline.js';
 import { fullKey } from '../session/key-checks.js';
 import { kindName } from '../session/kind-name.js';
 import { TIMEOUT_MS } from '../session/limits.js';
+import { formVersion } from '../session/saving.js';
 import type { ValueCodec } from '../session/value-codec.js';
 import type {
   Completeness,
@@ -27,7 +28,7 @@ import { LiveRows } from './live-rows.js';
 import { type Follow, liveStore } from './live-store.js';
 import { keyRangeOf, listingOf, rankOf, type Selector, selectorOf } from './order.js';
 import type { Queries } from './queries.js';
-import type { Extent, State, Stored } from './source.js';
+import type { Extent, State } from './source.js';
 import { type Ordering, Table, UNORDERED } from './table.js';
 
 /** The most invalid entries that one result warns about. */
@@ -74,9 +75,11 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
   protected readonly absent = undefined as Absent;
   readonly #queries: Queries | undefined;
   readonly #codec: ValueCodec<V>;
+  readonly #reads: ReadTimes;
 
-  constructor(queries: Queries | undefined, prefix: string, codec: ValueCodec<V>) {
+  constructor(queries: Queries | undefined, prefix: string, codec: ValueCodec<V>, reads: ReadTimes) {
     this.#queries = queries;
+    this.#reads = reads;
     this.prefix = prefix;
     this.#codec = codec;
   }
@@ -84,6 +87,10 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
   /** Equal for the collections of one store, prefix and codec name, which a React component may create in each render. */
   get identity(): string {
     return JSON.stringify([this.#queries?.id, this.prefix, this.#codec.name]);
+  }
+
+  versionOf(key: string, opened: V): string {
+    return formVersion(this.#codec, fullKey(this.prefix, key), opened, this.#reads);
   }
 
   index(name: string, indexValueOf: IndexFunction<V>, options: IndexOptions = {}): void {
@@ -190,7 +197,7 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
     const { table, selector } = plan;
     const rows = new LiveRows<V>(table, plan.query.reverse === true, {
       decode: (...entry) => this.#decode(...entry),
-      note: (value, stored) => this.#noted(value, stored),
+      note: (value, stored) => this.#reads.note(value, stored.value, stored),
     });
     const follow = this.#follow(
       plan,
@@ -225,7 +232,7 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
       const row = decoded.get(value) ?? this.#decode(key, value, false);
       decoded.set(value, row);
       if (row instanceof BaristaError) invalid.push([key, row]);
-      return this.#noted((row as Row<V>).value, stored);
+      return this.#reads.note((row as Row<V>).value, stored.value, stored);
     };
     return this.#follow({ table, owns: true, query: { onInvalid: 'fail', partial } }, compute, Object.is);
   }
@@ -268,11 +275,6 @@ export class QueryableCollection<V, Absent = undefined> implements Queryable<V, 
       };
       return queries.subscribe({ table, read, fail }, owns);
     };
-  }
-
-  /** Notes the read of a value, on which a form may open. */
-  #noted(value: V, stored: Stored): V {
-    return ReadTimes.of(this.#local).note(value, stored.value, stored);
   }
 
   #decode(key: string, bytes: Uint8Array, pending: boolean): Row<V> | BaristaError {

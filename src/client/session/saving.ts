@@ -13,7 +13,7 @@ import { kindName } from './kind-name.js';
 import { SAVED_FORM, type SavedForm } from './operations.js';
 import type { ValueCodec } from './value-codec.js';
 
-export const SAVE_OPTIONS: OptionNames<SaveOptions<unknown>> = { always: true, whole: true };
+export const SAVE_OPTIONS: OptionNames<SaveOptions<unknown>> = { always: true, whole: true, version: true };
 
 const OBJECT_ADVICE =
   'Pass the value that the form opened with, or undefined for a new record, and then the edited value.';
@@ -30,6 +30,7 @@ export function savePart<V>(
   if (!isJson(codec)) throw new BaristaError('ERR_OPTION', `save needs the codec json(), not ${codec.name}`);
   const always = pointersOf('always', options.always);
   const whole = pointersOf('whole', options.whole);
+  const version = timeOfVersion(options.version);
 
   const isNew = values.opened === undefined;
   const opened = isNew ? '{}' : objectTextOf(codec, 'opened', values.opened as V);
@@ -37,11 +38,8 @@ export function savePart<V>(
   const form = whole.length === 0 ? { edited } : { edited, whole };
   const patch = isNew ? edited : formPatch(opened, form, always);
   const reopened = (record: Uint8Array): string | undefined => textThrough(codec, record);
-  const isOpened = (record: Uint8Array): boolean => {
-    const shown = reopened(record);
-    return shown !== undefined && formPatch(opened, { edited: shown }, []) === undefined;
-  };
-  const changedAt = (isNew ? undefined : reads?.changeTimeOf(key, values, edited, isOpened)) ?? (() => 0);
+  const changedAt =
+    (isNew ? undefined : reads?.changeTimeOf(key, { ...values, version }, edited, showing(codec, opened))) ?? (() => 0);
   if (patch === undefined) return withPartCodec(codec, { kind: 'save', key, patch: null });
 
   const merge = {
@@ -52,6 +50,29 @@ export function savePart<V>(
     [SAVED_FORM]: { opened: { json: opened, changedAt, reopened }, form } satisfies SavedForm,
   };
   return withPartCodec(codec, { kind: 'save', key, patch: withPartCodec(codec, merge) as BatchPart<never> });
+}
+
+/** The `version` for the save of a value that a read of the full key has returned. */
+export function formVersion<V>(codec: ValueCodec<V>, key: string, opened: V, reads: ReadTimes): string {
+  if (!isJson(codec)) throw new BaristaError('ERR_OPTION', `versionOf needs the codec json(), not ${codec.name}`);
+  const time = reads.versionOf(key, opened, showing(codec, objectTextOf(codec, 'opened', opened)));
+  if (time !== undefined) return String(time);
+  throw new BaristaError('ERR_OPTION', `the value is not from a recent read of ${JSON.stringify(key)}`, {
+    advice: 'Pass versionOf the object that the read returned.',
+  });
+}
+
+function timeOfVersion(version: unknown = '0'): number {
+  if (typeof version === 'string' && /^\d+$/.test(version) && Number.isSafeInteger(+version)) return +version;
+  throw new BaristaError('ERR_OPTION', 'version must be a string that versionOf has returned');
+}
+
+/** Returns a test of whether a form on a record would show this JSON. */
+function showing<V>(codec: ValueCodec<V>, json: string): (record: Uint8Array) => boolean {
+  return (record) => {
+    const shown = textThrough(codec, record);
+    return shown !== undefined && formPatch(json, { edited: shown }, []) === undefined;
+  };
 }
 
 /** True if a batch has saves of unchanged forms, and no other write. */

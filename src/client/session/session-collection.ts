@@ -1,4 +1,5 @@
 import { replicaIdOf } from '../../base/ids.js';
+import type { ReadTimes } from '../../base/read-times.js';
 import { nameStamp } from '../../kv/core/model/write.js';
 import type { Queries } from '../query/queries.js';
 import { QueryableCollection } from '../query/queryable.js';
@@ -60,6 +61,7 @@ export interface CollectionView<V> {
   readonly codec: ValueCodec<V>;
   readonly writer: SessionWriter;
   readonly queries: Queries | undefined;
+  readonly reads: ReadTimes;
 }
 
 /** Delegates to a session view that has the collection's codec and strips its prefix from keys. */
@@ -74,8 +76,13 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
   readonly #writer: SessionWriter;
 
   /** `procedure` is the default for merges; by default there is none. */
-  constructor({ session, codec, writer, queries }: CollectionView<V>, prefix: string, part: Parts, procedure = '') {
-    super(queries, prefix, codec);
+  constructor(
+    { session, codec, writer, queries, reads }: CollectionView<V>,
+    prefix: string,
+    part: Parts,
+    procedure = '',
+  ) {
+    super(queries, prefix, codec, reads);
     this.session = session;
     this.part = part;
     this.#procedure = procedure;
@@ -142,8 +149,8 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
     options: SaveOptions<V> & CallOptions = {},
   ): Promise<SavedWrite<V> | null> {
     checkOptions(options, { ...SAVE_OPTIONS, ...CALL_OPTIONS }, 'save');
-    const { always = [], whole = [], ...limits } = options;
-    const { patch } = this.part.save(key, opened, edited, { always, whole });
+    const { always = [], whole = [], version, ...limits } = options;
+    const { patch } = this.part.save(key, opened, edited, { always, whole, version });
     if (patch === null) return null;
 
     const { operation } = encodePart(this.#codec, patch);

@@ -91,6 +91,7 @@ export interface StoreCollection<V, Input = never> {
     edited: V | Input,
     options?: SaveOptions<V>,
   ): Promise<StoreWrite | null>;
+  versionOf(key: string, opened: V): string;
 }
 
 /** A collection of integers. */

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { BaristaError } from '../../../src/base/errors.js';
+import { ReadTimes } from '../../../src/base/read-times.js';
 import { Queries } from '../../../src/client/query/queries.js';
 import { QueryableCollection } from '../../../src/client/query/queryable.js';
 import { utf8 } from '../../../src/client/session/codecs.js';
@@ -14,7 +15,7 @@ const ALL = { index: 'text' };
 function indexed(world, server) {
   const queries = new Queries(new ReplicaSource(server.driver.feeds));
   onTestFinished(() => queries.close(new BaristaError('ERR_CLOSED', 'the test has ended')));
-  const orders = new QueryableCollection(queries, 'order/', utf8);
+  const orders = new QueryableCollection(queries, 'order/', utf8, new ReadTimes());
   orders.index('text', (text) => text);
   const settle = async (ms = 5) => {
     await world.pass(ms);

@@ -59,7 +59,12 @@ test.each(Object.keys(MOVES))('after %s, a form changes its own record and no ot
     await atDesk().save(key, opened, { ...opened, allergy: 'nuts' }, PATIENT);
     await atDesk().save(key, structuredClone(opened), { ...opened, nights: 2 }, PATIENT);
   }
-  const saved = { guest: 'Kim', photo: PHOTO, allergy: 'nuts', nights: 2 };
+  const posted = (await shop.client([moved], 'user', 'clerk')).session().collection('room/', json());
+  for (const [key, opened] of forms) {
+    const version = atDesk().versionOf(key, opened);
+    await posted.save(key, structuredClone(opened), { ...opened, pets: 1 }, { version, ...PATIENT });
+  }
+  const saved = { guest: 'Kim', photo: PHOTO, allergy: 'nuts', nights: 2, pets: 1 };
   expect([...(await atDesk().getMany(keys)).values()]).toEqual([{ ...saved, paid: true }, { guest: 'Lou' }, saved]);
-  expect((await atDesk().conflicts().toArray()).map(({ key }) => key)).toEqual(['reused', 'reused']);
+  expect((await atDesk().conflicts().toArray()).map(({ key }) => key)).toEqual(['reused', 'reused', 'reused']);
 });

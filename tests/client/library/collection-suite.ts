@@ -73,6 +73,18 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
 
     const isWhole = (value: unknown): value is Order => typeof (value as Order | null)?.drink === 'string';
 
+    test("save a form with the version of its read, and leave the key's next record alone", async () => {
+      const orders = a.sessions.session().collection('posted/', json<Order>());
+      await orders.put('1', ristretto);
+      const version = orders.versionOf('1', await orders.get('1'));
+      await orders.save('1', ristretto, { ...ristretto, shots: 3 }, { version });
+      expect(await orders.get('1')).toEqual({ ...ristretto, shots: 3 });
+      await orders.delete('1');
+      await orders.put('1', ristretto);
+      await orders.save('1', ristretto, { ...ristretto, shots: 4 }, { version });
+      expect(await orders.get('1')).toEqual(ristretto);
+    });
+
     test('save only the difference of a form, and return the changes that this overwrites', async () => {
       const [hers, his] = [a, a].map(({ sessions }) => sessions.session().collection('form/', json<Order>()));
       await hers.put('1', ristretto);

@@ -66,6 +66,7 @@ const COLLECTION: Gives<Collection<string>> = {
   delete: 'write',
   merge: 'write',
   save: null,
+  versionOf: null,
   watch: 'watch',
   conflicts: 'conflicts',
   history: null,

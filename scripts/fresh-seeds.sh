@@ -48,8 +48,8 @@ low_priority_node=(nice -n 19 node --max-semi-space-size=128)
 
 # play SEARCH FIRST COUNT, on one core
 play() {
-  local seeds=("${low_priority_node[@]}" dist/src/cli/main.js sim --first-seed "$2" --seeds "$3")
-  local sim=("${seeds[@]}" --jobs 1 --shrink-runs 50 --out .scratch/failing-seeds)
+  local sim=("${low_priority_node[@]}" dist/src/cli/main.js sim --first-seed "$2" --seeds "$3"
+    --jobs 1 --shrink-runs 50 --out .scratch/failing-seeds)
   local devices=(--devices 3 --replicas 3 --clients 1 --hours 0.025)
   case $1 in
     hours) "${sim[@]}" --clients 8 ;;
@@ -57,7 +57,7 @@ play() {
     operator-faults) "${sim[@]}" --faults "$OPERATOR_FAULTS" --replicas 3 --clients 4 --think 20000 ;;
     devices) "${sim[@]}" "${devices[@]}" ;;
     small-devices) "${sim[@]}" "${devices[@]}" --small-limits ;;
-    postgres) "${seeds[@]}" --postgres ;;
+    postgres) "${low_priority_node[@]}" dist/tests/search/proof/main.js failovers --seed "$2" --seeds "$3" ;;
     *) "${low_priority_node[@]}" "$folder/play-seeds.mjs" "$@" ;;
   esac
 }

@@ -135,11 +135,11 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   'replica.status': 'tests/client/library/embedded.heavy.test.ts',
   'replica.initGroup': 'tests/group/sqlite/open-transactions.heavy.test.ts',
   'session.attachments': 'tests/server/attachments/library.slow.test.ts',
-  'collection.index': 'tests/client/query/queries.test.ts',
-  'collection.query': 'tests/client/query/queries.test.ts',
-  'collection.count': 'tests/client/query/queries.test.ts',
-  'collection.live': 'tests/client/query/queries.test.ts',
-  'collection.liveCount': 'tests/client/query/queries.test.ts',
+  'collection.index': 'tests/client/query/queries.heavy.test.ts',
+  'collection.query': 'tests/client/query/queries.heavy.test.ts',
+  'collection.count': 'tests/client/query/queries.heavy.test.ts',
+  'collection.live': 'tests/client/query/queries.heavy.test.ts',
+  'collection.liveCount': 'tests/client/query/queries.heavy.test.ts',
 };
 
 /** A protected method, and those that JavaScript gives every generator: from Node.js 24, also `asyncDispose`. */

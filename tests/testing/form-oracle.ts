@@ -84,18 +84,21 @@ export function storiesOf(count, scripts, isEveryWay) {
   return all.flatMap((chosen, at) => waysOf(at).map((way) => ({ scripts: chosen, way, key: `${at}-${way}` })));
 }
 
+const hasPut = ({ scripts }, person) => scripts[person].some(([save]) => save === 'put');
+
 /** The value after the syncs; undefined if the stories leave it open. */
-function expectedValue({ scripts, edits }, { order, isBlank, hasBackend, isCutOff }) {
+function expectedValue(story, { order, isBlank, hasBackend, isCutOff }) {
+  const { scripts, edits } = story;
   // A server that lacks the other edits applies each in the order of arrival.
   if (isCutOff && order.some((person, at) => person !== at)) return undefined;
-  const hasPut = (person) => scripts[person].some(([save]) => save === 'put');
+  const puts = order.map((_, person) => hasPut(story, person));
   // Without a put, each field has its last edit, whatever the order.
-  if (order.length === 1 || !order.some(hasPut)) return Object.assign({}, BLANK, ...edits);
-  if (order.length > 2 || hasBackend || order.some((person) => hasPut(person) && scripts[person].length > 1))
+  if (order.length === 1 || !puts.includes(true)) return Object.assign({}, BLANK, ...edits);
+  if (order.length > 2 || hasBackend || order.some((person) => puts[person] && scripts[person].length > 1))
     return undefined;
   // A put replaces the whole value if it is the last write in both orders. It loses whole to a later put or blank form.
-  if (order[0] === 0) return hasPut(1) ? { ...BLANK, ...edits[1] } : { ...BLANK, ...edits[0], ...edits[1] };
-  const isOverruled = hasPut(0) && (isBlank || hasPut(1));
+  if (order[0] === 0) return puts[1] ? { ...BLANK, ...edits[1] } : { ...BLANK, ...edits[0], ...edits[1] };
+  const isOverruled = puts[0] && (isBlank || puts[1]);
   return isOverruled ? { ...BLANK, ...edits[1] } : { ...BLANK, ...edits[0], ...edits[1] };
 }
 
@@ -204,7 +207,7 @@ export async function play({ createCluster, json }, stories, setting) {
   const conflictsOf = grouped(await office.conflicts().toArray(), nameOfLoser);
   const problemsOf = people.map(({ device }) => grouped(device.problems, (it) => storyOf(it).key));
   // A server that is cut off records nothing, so a put may be listed with every field that differs.
-  const isWide = ({ scripts }, person) => isCutOff && scripts[person].some(([save]) => save === 'put');
+  const isWide = (story, person) => isCutOff && hasPut(story, person);
   const synced = await values();
   for (const story of played) {
     const { key, edits, seen } = story;
@@ -224,7 +227,11 @@ export async function play({ createCluster, json }, stories, setting) {
       const lost = story.lost[person];
       const mayBeWide = isWide(story, person);
       const own = { ...BLANK, ...edits[person] };
-      const mayList = (field) => lost.includes(field) || (mayBeWide && own[field] !== value[field]);
+      // A put that arrives after the backend's patch is logged as a patch, which also names the answers that it undoes.
+      const hasUndone = (field) =>
+        hasBackend && hasPut(story, person) && edits.slice(0, person).some((edit) => field in edit);
+      const mayList = (field) =>
+        lost.includes(field) || ((mayBeWide || hasUndone(field)) && own[field] !== value[field]);
       for (const [where, list] of Object.entries({ device: answers, server: conflicts })) {
         const listed = list.flatMap(({ fields }) => fields ?? ['']);
         const missing = lost.filter((field) => ![...listed, ...seen[person]].includes(field));

@@ -115,7 +115,8 @@ describe('a web application', () => {
   test.skipIf(!hasChromium)('runs from Vite and esbuild without configuration', async () => {
     const [vite, esbuild] = await Promise.all([import('vite'), import('esbuild')]);
     const warnings = [];
-    const warn = (text) => warnings.push(text);
+    // On a busy machine, Vite warns that its own plugins are slow.
+    const warn = (text) => String(text).includes('[PLUGIN_TIMINGS]') || warnings.push(text);
     const customLogger = { ...vite.createLogger('silent'), warn, warnOnce: warn, error: warn };
     const config = { root: project, configFile: false, customLogger };
     await vite.build(config);

@@ -322,7 +322,7 @@ describe('a merge procedure', () => {
     await session.put('k', 'v');
     for (const value of ['throws', 'number', 'long']) await session.merge('k', value, 'broken@1');
     expect(await valueAt(replica, 'k')).toBe('v');
-    const error = expect.stringMatching(/^Error at .*embedded\.test\.ts:\d+:\d+/);
+    const error = expect.stringMatching(/^Error at .*embedded\.heavy\.test\.ts:\d+:\d+/);
     expect(said).toEqual([{ procedure: 'broken@1', error }]);
   });
 
